@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::{Actor, Addr, AsyncContext};
+use actix::{Actor, Addr};
 use flotilla_execution::executor::{ExecutorEvent, ExecutorEventKind};
 use flotilla_execution::pool::Setup;
 use flotilla_messages::{Cases, EventKind, Reporter, RunEnd, RunHeader};
@@ -16,10 +16,7 @@ use flotilla_runtime::DeathWatch;
 use flotilla_scheduler::aggregator::{AggregatorMsg, ResultAggregator, VerdictPolicy};
 use flotilla_scheduler::changes::InputWatch;
 use flotilla_scheduler::peers::{RunParts, StopPeers};
-use flotilla_scheduler::scheduler::{
-    FailureLimit, History, INFRA_RETRIES, NoHistory, Scheduler, Stop,
-};
-use flotilla_scheduler::{RunEvent, StopRequest};
+use flotilla_scheduler::{FailureLimit, RunEvent, Scheduler, SchedulerOptions, Stop, StopRequest};
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use tokio::time::MissedTickBehavior;
 
@@ -194,7 +191,7 @@ fn start_parts(
 /// Starts the aggregator and the scheduler, which reports to it, and begins to list the tests.
 fn start_actors(
     options: &mut RunOptions,
-    cases: Arc<dyn Cases>,
+    mut cases: Arc<dyn Cases>,
     reporters: Vec<Box<dyn Reporter>>,
     events: &UnboundedSender<RunEvent>,
 ) -> Result<(Addr<Scheduler>, Addr<ResultAggregator>), RunError> {
@@ -205,15 +202,26 @@ fn start_actors(
         omissions: std::mem::take(&mut options.omissions),
     };
     let all = Arc::clone(&cases);
-    let limit = FailureLimit {
-        failures: options.exit_after_failures,
-        flaky_counts: options.flaky_fails,
-        local_jobs: NonZeroUsize::new(options.jobs),
+    let mut scheduling = SchedulerOptions {
+        confirm_failures: options.confirm_failures,
+        reruns: options.reruns,
+        failure_limit: FailureLimit {
+            failures: options.exit_after_failures,
+            flaky_counts: options.flaky_fails,
+            local_slots: NonZeroUsize::new(options.jobs),
+        },
+        unsorted: options.unsorted,
+        ..SchedulerOptions::default()
     };
-    let (history, cases): (Box<dyn History>, _) = match &options.history {
-        Some(known) if !options.unsorted => (Box::new(known.clone()), known.before(cases, HISTORY)),
-        _ => (Box::new(NoHistory), cases),
-    };
+    if let Some(peers) = &options.peers {
+        scheduling.infra_retries = peers.infra_retries();
+    }
+    if let Some(known) = options.history.clone()
+        && !options.unsorted
+    {
+        cases = known.longest_first(cases, HISTORY);
+        scheduling.expected_duration = Box::new(move |key| known.expected(key));
+    }
     let watch = DeathWatch::new("aggregator", events.clone());
     let aggregator = ResultAggregator::new(policy, all, reporters, watch).start();
     let header = Box::new(RunHeader {
@@ -225,22 +233,9 @@ fn start_actors(
         aggregator.do_send(AggregatorMsg::Event(EventKind::Peer(news)));
     }
     let recipient = aggregator.clone().recipient();
-    let mut listing = Ok(());
-    let scheduler = Scheduler::create(|context| {
-        let watch = DeathWatch::new("scheduler", events.clone());
-        let scheduler = Scheduler::new(cases, recipient, watch)
-            .with_policy(options.confirm_failures, options.reruns, limit, history)
-            .with_infra_retries(
-                options
-                    .peers
-                    .as_ref()
-                    .map_or(INFRA_RETRIES, |peers| peers.infra_retries()),
-            )
-            .unsorted(options.unsorted);
-        listing = scheduler.list(context.address().recipient());
-        scheduler
-    });
-    listing.map_err(cannot("start a thread for listing"))?;
+    let watch = DeathWatch::new("scheduler", events.clone());
+    let scheduler = Scheduler::spawn(scheduling, cases, recipient, watch)
+        .map_err(cannot("start a thread for listing"))?;
     Ok((scheduler, aggregator))
 }
 

@@ -12,8 +12,8 @@ use flotilla_execution::sandbox::{Sandbox, SandboxControl};
 use flotilla_messages::{CaseId, Place};
 use flotilla_os::process::reaper::{ReaperError, ReaperGuard};
 use flotilla_os::process::{Orphans, RunId};
+use flotilla_scheduler::Join;
 use flotilla_scheduler::peers::RunParts;
-use flotilla_scheduler::scheduler::Join;
 
 use crate::options::RunOptions;
 

@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use flotilla_execution::pool::Permits;
 use flotilla_execution::sandbox::Sandbox;
+use flotilla_history::DurationEstimates;
 use flotilla_messages::{ExecSettings, Omission, OutputViewer, PeerNews, RunHeader};
 use flotilla_os::ReadRoot;
 use flotilla_os::terminal::TypedKeys;
 use flotilla_scheduler::changes::WatchOptions;
-use flotilla_scheduler::history::DurationEstimates;
 use flotilla_scheduler::peers::PeerSource;
-use flotilla_scheduler::scheduler::{ConfirmFailures, Reruns};
+use flotilla_scheduler::{ConfirmFailures, Reruns};
 
 /// The options of a run on this machine.
 #[derive(Debug)]

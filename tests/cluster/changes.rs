@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use flotilla_actors::RunOptions;
 use flotilla_messages::{EventKind, PeerNews, PeerPart, Place, Why};
-use flotilla_scheduler::scheduler::ConfirmFailures;
+use flotilla_scheduler::ConfirmFailures;
 use serde_json::json;
 
 use crate::run::{Ran, cluster, open, options, peers};

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use flotilla_messages::{EventKind, Place};
-use flotilla_scheduler::scheduler::Reruns;
+use flotilla_scheduler::Reruns;
 use quick_junit::{Report, TestCase, TestCaseStatus};
 use serde_json::Value;
 use support::{BUILD_CONFIG, Fixture, json, runner_path};
@@ -268,7 +268,7 @@ async fn several_builds_and_repeats_are_the_same_on_one_three_and_eight_peers() 
 fn reruns(count: u32) -> Reruns {
     Reruns {
         count: Some(count),
-        most_tests: 100,
+        max_tests: 100,
         ..Reruns::default()
     }
 }

@@ -20,7 +20,7 @@ use flotilla_net::link::{
     listen,
 };
 use flotilla_net::trust::TrustedKeys;
-use flotilla_scheduler::scheduler::ConfirmFailures;
+use flotilla_scheduler::ConfirmFailures;
 use flotilla_suites::Tree;
 use support::Fixture;
 

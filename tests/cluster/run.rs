@@ -17,8 +17,7 @@ use flotilla_messages::{
 };
 use flotilla_net::link::Timing;
 use flotilla_net::trust::identity::Ports;
-use flotilla_scheduler::StopRequest;
-use flotilla_scheduler::scheduler::ConfirmFailures;
+use flotilla_scheduler::{ConfirmFailures, StopRequest};
 use flotilla_store::inputs::{Placed, Selection};
 use flotilla_suites::{Options, Tree};
 use support::Fixture;

@@ -1,4 +1,4 @@
-//! SQLite files: created if missing, left alone if they belong to another program, renamed if damaged.
+//! SQLite files: created if missing, left alone if they belong to another program, renamed if damaged or outdated.
 
 #![allow(
     clippy::disallowed_methods,
@@ -10,11 +10,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use flotilla_os::files::{lacks_record_locks, open_lock_file};
+use flotilla_os::files::{
+    BUILD_HISTORY_DIR, check_not_planted, lacks_record_locks, open_lock_file,
+};
 use rusqlite::config::DbConfig;
-use rusqlite::{Connection, ErrorCode, OpenFlags, TransactionBehavior};
-
-use super::planted::guarded;
+use rusqlite::{Connection, ErrorCode, OpenFlags, Transaction, TransactionBehavior};
 
 /// The format of a kind of file.
 #[derive(Clone, Copy, Debug)]
@@ -23,10 +23,11 @@ pub(super) struct Schema {
     pub application: i32,
     /// The version that this program writes (PRAGMA user_version).
     pub version: i32,
-    /// The statements that create the tables of version 1.
+    /// The statements that create the tables.
     pub create: &'static str,
-    /// The statements that upgrade version 1 to version 2, and so on.
-    pub upgrades: &'static [&'static str],
+    /// The `application` of this kind of file before the first release. The versions were counted from 1 then as well,
+    /// so only this number tells such a file from a current one.
+    pub prerelease_application: Option<i32>,
 }
 
 /// The maximum time to wait for a lock of another process.
@@ -34,8 +35,8 @@ pub(super) struct Schema {
 const PATIENCE: Duration = Duration::from_secs(1);
 #[cfg(test)]
 const PATIENCE: Duration = Duration::from_millis(100);
-/// The maximum number of damaged files to keep beside a good one.
-const MAX_DAMAGED: u32 = 9;
+/// The maximum number of damaged or outdated files to keep beside a good one.
+const MAX_SET_ASIDE: u32 = 9;
 
 /// Why a database cannot be used now. The message reads well after "the history is not kept: ".
 #[derive(Debug, thiserror::Error)]
@@ -49,6 +50,12 @@ pub enum DatabaseError {
         found: i32,
         /// The newest version that this program knows.
         known: i32,
+    },
+    /// A build from before the first release wrote the file.
+    #[error("{} has the format of an earlier build", path.display())]
+    Outdated {
+        /// The file.
+        path: PathBuf,
     },
     /// The file belongs to another program.
     #[error("{} belongs to another program", path.display())]
@@ -96,7 +103,7 @@ pub enum DatabaseError {
 
 impl DatabaseError {
     /// Classifies an error of SQLite for this file.
-    pub(super) fn of(path: &Path, source: rusqlite::Error) -> Self {
+    fn from_sqlite(path: &Path, source: rusqlite::Error) -> Self {
         let path = path.to_owned();
         match &source {
             // This program never writes a value that does not fit its column.
@@ -125,182 +132,194 @@ impl DatabaseError {
         matches!(self, Self::Locked { .. })
     }
 
-    /// True if the file is damaged and of no use to any process.
-    pub fn is_damaged(&self) -> bool {
-        matches!(self, Self::Damaged { .. })
+    /// True if the file is of no use to any process, so that it should be set aside.
+    pub fn is_useless(&self) -> bool {
+        matches!(self, Self::Damaged { .. } | Self::Outdated { .. })
+    }
+
+    fn io(path: &Path) -> impl FnOnce(io::Error) -> Self {
+        let path = path.to_owned();
+        move |source| Self::Io { path, source }
     }
 }
 
-/// Opens the file. If it does not exist, creates it if `create` is set, and otherwise returns `None`.
-///
-/// # Errors
-/// [`DatabaseError`] if the file cannot be used.
-pub(super) fn open(
-    path: &Path,
-    schema: &Schema,
-    create: bool,
-) -> Result<Option<Connection>, DatabaseError> {
-    if !create && !path.exists() {
-        return Ok(None);
-    }
-    if let (true, Some(directory)) = (create, path.parent()) {
-        flotilla_os::create_dirs(directory).map_err(|source| DatabaseError::Io {
-            path: directory.to_owned(),
-            source,
-        })?;
-    }
-    let failed = |source| DatabaseError::of(path, source);
-    let (name, mut flags) = guarded(path).map_err(|source| DatabaseError::Io {
-        path: path.to_owned(),
-        source,
-    })?;
-    flags |= OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-    flags.set(OpenFlags::SQLITE_OPEN_CREATE, create);
-    let mut connection = Connection::open_with_flags(name, flags).map_err(failed)?;
-    connection.busy_timeout(PATIENCE).map_err(failed)?;
-    // A new file has nothing to lose, and the disk may be slow.
-    connection
-        .pragma_update(None, "synchronous", "off")
-        .map_err(failed)?;
-    let mut state = snapshot(&connection).map_err(failed)?;
-    if state.is_empty && create {
-        // In WAL mode, readers never wait for writers. The mode is stored in the file.
-        patiently(|| connection.pragma_update(None, "journal_mode", "wal")).map_err(failed)?;
-        make(&mut connection, schema).map_err(failed)?;
-        state = snapshot(&connection).map_err(failed)?;
-    }
-    match state {
-        DatabaseState { is_empty: true, .. } => Ok(None),
-        DatabaseState { application, .. } if application != schema.application => {
-            Err(DatabaseError::Foreign {
-                path: path.to_owned(),
-            })
+/// An open file with the tables of a [`Schema`].
+#[derive(Debug)]
+pub(super) struct Database {
+    path: PathBuf,
+    connection: Connection,
+}
+
+impl Database {
+    /// Opens the file for reading and writing; `None` if it does not exist, or has no tables yet.
+    pub fn open(path: &Path, schema: &Schema) -> Result<Option<Self>, DatabaseError> {
+        if !path.exists() {
+            return Ok(None);
         }
-        DatabaseState { version, .. } if version > schema.version => Err(DatabaseError::Newer {
-            path: path.to_owned(),
-            found: version,
-            known: schema.version,
-        }),
-        DatabaseState { version, .. } => {
-            if version < schema.version {
-                upgrade(&mut connection, schema).map_err(failed)?;
+        let database = Self::connect(path, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
+        let header = database.read(Header::snapshot)?;
+        if header.is_empty {
+            return Ok(None);
+        }
+        header.check(path, schema)?;
+        database.read(configure_writes)?;
+        Ok(Some(database))
+    }
+
+    /// Opens the file for reading and writing, and creates it if it does not exist.
+    pub fn open_or_create(path: &Path, schema: &Schema) -> Result<Self, DatabaseError> {
+        if let Some(directory) = path.parent() {
+            flotilla_os::create_dirs(directory).map_err(DatabaseError::io(directory))?;
+        }
+        let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE;
+        let mut database = Self::connect(path, flags)?;
+        if database.read(Header::snapshot)?.is_empty {
+            database.create_tables(schema)?;
+        }
+        database.read(Header::snapshot)?.check(path, schema)?;
+        database.read(configure_writes)?;
+        Ok(database)
+    }
+
+    /// Opens the file for reading only, so that no other process has to wait. Neither the file nor its directory need be
+    /// writable. Returns `None` if the file does not exist, or has no tables yet.
+    pub fn open_read_only(path: &Path, schema: &Schema) -> Result<Option<Self>, DatabaseError> {
+        if !path.exists() {
+            return Ok(None);
+        }
+        let open = |flags| {
+            let database = Self::connect(path, OpenFlags::SQLITE_OPEN_READ_ONLY | flags)?;
+            let header = database.read(Header::snapshot)?;
+            Ok((database, header))
+        };
+        let (database, header) = match open(OpenFlags::empty()) {
+            // SQLite creates a -wal file beside each file that it opens. If that is not allowed and there is none, then no
+            // process is writing, and the file can be read as it is.
+            Err(DatabaseError::Sqlite { source, .. })
+                if is_refused(&source) && !with(path, "-wal").exists() =>
+            {
+                open(OpenFlags::SQLITE_OPEN_URI)?
             }
-            // A power failure may lose the last results, but never the file. Data stays in the -wal file until that
-            // reaches 4 MB, or a checkpoint is asked for: a run that wrote nothing should not wait for the disk.
-            connection
-                .pragma_update(None, "synchronous", "normal")
-                .map_err(failed)?;
-            connection
-                .set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)
-                .map_err(failed)?;
-            Ok(Some(connection))
+            opened => opened?,
+        };
+        if header.is_empty {
+            return Ok(None);
         }
+        header.check(path, schema)?;
+        Ok(Some(database))
+    }
+
+    /// Opens a connection. With `SQLITE_OPEN_URI` among the flags, the file is opened as one that nothing changes.
+    fn connect(path: &Path, flags: OpenFlags) -> Result<Self, DatabaseError> {
+        let failed = |source| DatabaseError::from_sqlite(path, source);
+        let (mut name, guard) = guarded(path).map_err(DatabaseError::io(path))?;
+        if flags.contains(OpenFlags::SQLITE_OPEN_URI) {
+            name = immutable(&name);
+        }
+        let flags = flags | guard | OpenFlags::SQLITE_OPEN_NO_MUTEX;
+        let connection = Connection::open_with_flags(name, flags).map_err(failed)?;
+        connection.busy_timeout(PATIENCE).map_err(failed)?;
+        Ok(Self {
+            path: path.to_owned(),
+            connection,
+        })
+    }
+
+    /// Creates the tables, unless another process has just done so.
+    fn create_tables(&mut self, schema: &Schema) -> Result<(), DatabaseError> {
+        self.read(|connection| {
+            // A new file has nothing to lose, and the disk may be slow.
+            connection.pragma_update(None, "synchronous", "off")?;
+            // In WAL mode, readers never wait for writers. The mode is stored in the file.
+            patiently(|| connection.pragma_update(None, "journal_mode", "wal"))
+        })?;
+        self.write(|transaction| {
+            if Header::read(transaction)?.is_empty {
+                transaction.execute_batch(schema.create)?;
+                transaction.pragma_update(None, "application_id", schema.application)?;
+                transaction.pragma_update(None, "user_version", schema.version)?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Runs statements that need no transaction around them.
+    pub fn read<T>(
+        &self,
+        statements: impl FnOnce(&Connection) -> rusqlite::Result<T>,
+    ) -> Result<T, DatabaseError> {
+        statements(&self.connection)
+            .map_err(|source| DatabaseError::from_sqlite(&self.path, source))
+    }
+
+    /// Runs statements in one transaction that has the write lock from its start: all of them take effect, or none.
+    pub fn write<T>(
+        &mut self,
+        statements: impl FnOnce(&Transaction<'_>) -> rusqlite::Result<T>,
+    ) -> Result<T, DatabaseError> {
+        self.read(|connection| {
+            let transaction =
+                Transaction::new_unchecked(connection, TransactionBehavior::Immediate)?;
+            let result = statements(&transaction)?;
+            transaction.commit()?;
+            Ok(result)
+        })
     }
 }
 
-#[derive(Clone, Copy)]
-struct DatabaseState {
+/// A power failure may lose the last results, but never the file. Data stays in the -wal file until that reaches 4 MB,
+/// or a checkpoint is asked for: a run that wrote nothing should not wait for the disk.
+fn configure_writes(connection: &Connection) -> rusqlite::Result<()> {
+    connection.pragma_update(None, "synchronous", "normal")?;
+    connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)?;
+    Ok(())
+}
+
+/// What a file says about its own format.
+struct Header {
     application: i32,
     version: i32,
     is_empty: bool,
 }
 
-/// Reads the state in one transaction: another process may be creating the tables.
-fn snapshot(connection: &Connection) -> rusqlite::Result<DatabaseState> {
-    let transaction = connection.unchecked_transaction()?;
-    let state = state(&transaction)?;
-    transaction.commit()?;
-    Ok(state)
-}
-
-fn state(connection: &Connection) -> rusqlite::Result<DatabaseState> {
-    let pragma = |name| connection.pragma_query_value(None, name, |row| row.get(0));
-    let tables: i64 =
-        connection.query_row("SELECT count(*) FROM sqlite_schema", [], |row| row.get(0))?;
-    let application = pragma("application_id")?;
-    let version = pragma("user_version")?;
-    Ok(DatabaseState {
-        application,
-        version,
-        is_empty: tables == 0 && application == 0 && version == 0,
-    })
-}
-
-/// Creates the tables, unless another process has just done so.
-fn make(connection: &mut Connection, schema: &Schema) -> rusqlite::Result<()> {
-    let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
-    if state(&transaction)?.is_empty {
-        transaction.execute_batch(schema.create)?;
-        transaction.pragma_update(None, "application_id", schema.application)?;
-        bring_up(&transaction, schema, 1)?;
+impl Header {
+    /// Reads the header in one transaction: another process may be creating the tables.
+    fn snapshot(connection: &Connection) -> rusqlite::Result<Self> {
+        let transaction = connection.unchecked_transaction()?;
+        let header = Self::read(&transaction)?;
+        transaction.commit()?;
+        Ok(header)
     }
-    transaction.commit()
-}
 
-/// Upgrades an older file, unless another process has just done so.
-fn upgrade(connection: &mut Connection, schema: &Schema) -> rusqlite::Result<()> {
-    let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
-    let DatabaseState { version, .. } = state(&transaction)?;
-    bring_up(&transaction, schema, version)?;
-    transaction.commit()
-}
-
-fn bring_up(transaction: &Connection, schema: &Schema, from: i32) -> rusqlite::Result<()> {
-    for upgrade in schema
-        .upgrades
-        .iter()
-        .skip(usize::try_from(from).unwrap_or(1).saturating_sub(1))
-    {
-        transaction.execute_batch(upgrade)?;
+    fn read(transaction: &Transaction<'_>) -> rusqlite::Result<Self> {
+        let pragma = |name| transaction.pragma_query_value(None, name, |row| row.get(0));
+        let tables: i64 =
+            transaction.query_row("SELECT count(*) FROM sqlite_schema", [], |row| row.get(0))?;
+        let application = pragma("application_id")?;
+        let version = pragma("user_version")?;
+        Ok(Self {
+            application,
+            version,
+            is_empty: tables == 0 && application == 0 && version == 0,
+        })
     }
-    transaction.pragma_update(None, "user_version", schema.version)
-}
 
-/// Opens the file for reading only, so that no other process has to wait; neither the file nor its directory need be
-/// writable. Returns the connection and the version of the file; `None` if there is no file.
-///
-/// # Errors
-/// [`DatabaseError`] if the file cannot be used.
-pub(super) fn read(
-    path: &Path,
-    schema: &Schema,
-) -> Result<Option<(Connection, i32)>, DatabaseError> {
-    if !path.exists() {
-        return Ok(None);
-    }
-    let (name, guard) = guarded(path).map_err(|source| DatabaseError::Io {
-        path: path.to_owned(),
-        source,
-    })?;
-    let open = |name: &Path, flags| {
-        let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX | flags;
-        let connection = Connection::open_with_flags(name, flags)?;
-        connection.busy_timeout(PATIENCE)?;
-        let state = snapshot(&connection)?;
-        Ok((connection, state))
-    };
-    let opened = match open(&name, guard) {
-        // SQLite creates a -wal file beside each file that it opens. If that is not allowed and there is none, then no
-        // process is writing, and the file can be read as it is.
-        Err(error) if is_refused(&error) && !with(path, "-wal").exists() => {
-            open(&immutable(&name), guard | OpenFlags::SQLITE_OPEN_URI)
-        }
-        opened => opened,
-    };
-    let (connection, state) = opened.map_err(|source| DatabaseError::of(path, source))?;
-    match state {
-        DatabaseState { is_empty: true, .. } => Ok(None),
-        DatabaseState { application, .. } if application != schema.application => {
-            Err(DatabaseError::Foreign {
-                path: path.to_owned(),
+    /// Checks that the file at `path` has this schema.
+    fn check(&self, path: &Path, schema: &Schema) -> Result<(), DatabaseError> {
+        let path = path.to_owned();
+        if Some(self.application) == schema.prerelease_application {
+            Err(DatabaseError::Outdated { path })
+        } else if self.application != schema.application {
+            Err(DatabaseError::Foreign { path })
+        } else if self.version > schema.version {
+            Err(DatabaseError::Newer {
+                path,
+                found: self.version,
+                known: schema.version,
             })
+        } else {
+            Ok(())
         }
-        DatabaseState { version, .. } if version > schema.version => Err(DatabaseError::Newer {
-            path: path.to_owned(),
-            found: version,
-            known: schema.version,
-        }),
-        DatabaseState { version, .. } => Ok(Some((connection, version))),
     }
 }
 
@@ -340,31 +359,33 @@ fn patiently(mut attempt: impl FnMut() -> rusqlite::Result<()>) -> rusqlite::Res
     attempt()
 }
 
-/// Renames a damaged file to `NAME.damaged-N`, unless another process has already replaced it. Returns the new path.
+/// Renames a damaged file to `NAME.damaged-N` and an outdated one to `NAME.old-N`, unless another process has already
+/// replaced it. Returns the new path.
 ///
 /// # Errors
 /// [`DatabaseError`] if the file cannot be renamed. It stays, and cannot be used.
 pub(super) fn set_aside(path: &Path, schema: &Schema) -> Result<Option<PathBuf>, DatabaseError> {
-    let io = |path: &Path| {
-        let path = path.to_owned();
-        move |source: io::Error| DatabaseError::Io { path, source }
-    };
     // Two processes may have found the damage. The second must not rename the file that the first has created since.
     let guard = with(path, ".lock");
-    let lock = open_lock_file(&guard).map_err(io(&guard))?;
-    patient_lock(&lock).map_err(io(&guard))?;
-    if is_whole(path, schema) {
-        return Ok(None);
+    let lock = open_lock_file(&guard).map_err(DatabaseError::io(&guard))?;
+    patient_lock(&lock).map_err(DatabaseError::io(&guard))?;
+    let suffix = match is_intact(path, schema) {
+        Err(DatabaseError::Outdated { .. }) => "old",
+        Ok(false) | Err(DatabaseError::Damaged { .. }) => "damaged",
+        Ok(true) | Err(_) => return Ok(None),
+    };
+    let numbered = |number| with(path, &format!(".{suffix}-{number}"));
+    let free = (1..MAX_SET_ASIDE)
+        .map(numbered)
+        .find(|aside| !aside.exists());
+    let aside = free.unwrap_or_else(|| numbered(MAX_SET_ASIDE));
+    fs::rename(path, &aside).map_err(DatabaseError::io(path))?;
+    // These files belong to the renamed one and would damage the next one.
+    let moved = fs::rename(with(path, "-wal"), with(&aside, "-wal"));
+    let removed = fs::remove_file(with(path, "-shm"));
+    if let Err(error) = moved.and(removed) {
+        log::debug!("{} had no journal to set aside: {error}", path.display());
     }
-    let aside = (1..MAX_DAMAGED).map(|number| with(path, &format!(".damaged-{number}")));
-    let aside = aside
-        .into_iter()
-        .find(|aside| !aside.exists())
-        .unwrap_or_else(|| with(path, &format!(".damaged-{MAX_DAMAGED}")));
-    fs::rename(path, &aside).map_err(io(path))?;
-    // These files belong to the damaged one and would damage the next one. They may not exist.
-    let _ = fs::rename(with(path, "-wal"), with(&aside, "-wal"));
-    let _ = fs::remove_file(with(path, "-shm"));
     Ok(Some(aside))
 }
 
@@ -392,22 +413,37 @@ fn patient_lock(lock: &File) -> io::Result<()> {
     Err(io::ErrorKind::TimedOut.into())
 }
 
-/// Whether the file is an intact database, of this program or another.
-fn is_whole(path: &Path, schema: &Schema) -> bool {
-    let check = |connection: Connection| {
-        connection
-            .query_row("PRAGMA quick_check(1)", [], |row| row.get::<_, String>(0))
-            .ok()
+/// Whether the file passes SQLite's own check. One that does not exist does.
+fn is_intact(path: &Path, schema: &Schema) -> Result<bool, DatabaseError> {
+    let Some(database) = Database::open(path, schema)? else {
+        return Ok(true);
     };
-    match open(path, schema, false) {
-        Ok(Some(connection)) => check(connection).is_some_and(|result| result == "ok"),
-        Ok(None) => true,
-        Err(error) => !error.is_damaged(),
-    }
+    let check = |connection: &Connection| {
+        connection.query_row("PRAGMA quick_check(1)", [], |row| row.get::<_, String>(0))
+    };
+    Ok(database.read(check).is_ok_and(|result| result == "ok"))
 }
 
 fn with(path: &Path, more: &str) -> PathBuf {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(more);
     path.with_file_name(name)
+}
+
+/// Returns the path and the flags with which SQLite may open a file. A history inside a tree is guarded,
+/// since a checkout or another user may have put links and files there first. Files in the user's own places, such as
+/// the cache directory, are not checked.
+///
+/// # Errors
+/// The file is in a [`BUILD_HISTORY_DIR`], and that directory or anything in it is a link or another user's.
+fn guarded(path: &Path) -> io::Result<(PathBuf, OpenFlags)> {
+    let dir = path.parent().filter(|dir| dir.ends_with(BUILD_HISTORY_DIR));
+    let Some(dir) = dir else {
+        return Ok((path.to_owned(), OpenFlags::empty()));
+    };
+    check_not_planted(dir)?;
+    for entry in fs::read_dir(dir)? {
+        check_not_planted(&entry?.path())?;
+    }
+    Ok((path.to_owned(), OpenFlags::SQLITE_OPEN_NOFOLLOW))
 }

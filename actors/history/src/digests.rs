@@ -13,11 +13,11 @@ use flotilla_os::unix_nanos;
 use flotilla_store::digest_of;
 
 /// Maximum number of digests to remember. Tests that share files run one after the other.
-const REMEMBERED: usize = 4096;
+const MAX_REMEMBERED: usize = 4096;
 
 /// Computes the digests of tests. Most tests share files with others, such as a harness.
 #[derive(Debug, Default)]
-pub struct TestDigests {
+pub(crate) struct TestDigests {
     root: PathBuf,
     /// When the run began, in nanoseconds since 1970.
     began: i64,
@@ -42,17 +42,17 @@ impl TestDigests {
 
     /// Returns a number that identifies a test's content; 0 if a file was written during the run, since the test may
     /// have seen other content.
-    pub fn of(&mut self, content: &TestContent) -> u64 {
+    pub fn digest(&mut self, content: &TestContent) -> u64 {
         let mut hasher = Hasher::new();
         hasher.update(&content.digest.0);
         for file in &content.files {
-            if self.files.len() >= REMEMBERED {
+            if self.files.len() >= MAX_REMEMBERED {
                 self.files.clear();
             }
             let digest = self
                 .files
                 .entry(file.clone())
-                .or_insert_with_key(|file| as_of(self.began, &self.root.join(file)));
+                .or_insert_with_key(|file| digest_since(self.began, &self.root.join(file)));
             let Some(digest) = digest else { return 0 };
             hasher.update(&digest.0);
         }
@@ -109,7 +109,7 @@ impl EngineFiles {
     pub fn digest(&self) -> io::Result<u64> {
         let mut hasher = Hasher::new();
         for file in &self.0 {
-            hasher.update(&of_file(file)?.0);
+            hasher.update(&digest_file(file)?.0);
         }
         Ok(number(&hasher.digest()))
     }
@@ -122,7 +122,7 @@ fn number(digest: &Digest) -> u64 {
 }
 
 /// Returns the digest that a file has had since `began`; `None` if it was written or removed later.
-fn as_of(began: i64, path: &Path) -> Option<Digest> {
+fn digest_since(began: i64, path: &Path) -> Option<Digest> {
     // A test without its file fails. The file's absence is part of its content.
     const ABSENT: Digest = Digest([0; Digest::SIZE]);
     let (digest, dated) = match fs::metadata(path) {
@@ -144,7 +144,7 @@ fn as_of(began: i64, path: &Path) -> Option<Digest> {
 }
 
 /// Returns the digest of a regular file. Another one, such as a pipe, might never end.
-fn of_file(path: &Path) -> io::Result<Digest> {
+fn digest_file(path: &Path) -> io::Result<Digest> {
     if !fs::metadata(path)?.is_file() {
         return Err(io::ErrorKind::Unsupported.into());
     }
@@ -163,7 +163,7 @@ mod tests {
             digest: Digest::of(b"case"),
             files: vec!["a.js".into(), "gone.js".into()],
         };
-        let digest = || TestDigests::new(dir.path().to_owned()).of(&content);
+        let digest = || TestDigests::new(dir.path().to_owned()).digest(&content);
         fs::write(dir.path().join("a.js"), "1").unwrap();
         let first = digest();
         fs::write(dir.path().join("a.js"), "2").unwrap();
@@ -186,7 +186,7 @@ mod tests {
                     began,
                     ..TestDigests::new(dir.path().to_owned())
                 }
-                .of(&content)
+                .digest(&content)
             };
             assert!(of(0) == 0 && of(i64::MAX) != 0, "{file}");
         }

@@ -1,15 +1,18 @@
-//! The history of earlier runs: the durations and outcomes of tests.
+//! The history of earlier runs: the durations and outcomes of tests, in SQLite files.
 //!
-//! | file | holds |
-//! |---|---|
-//! | `mean` | a running mean of durations |
-//! | `record` | what is kept of a test, and how a run changes it; no file, no clock |
-//! | `digests` | tells whether a test or the engine has changed |
-//! | `database` | opens an SQLite file: creates it, upgrades it, or renames it if it is damaged |
-//! | `planted` | refuses links and other users' files in a build's `.flotilla` |
-//! | `db` | the history file of a build: reads and writes its tables |
-//! | `reader` | reads the same file, and changes nothing |
-//! | `store` | the durations file of a daemon, and its thread |
+//! A run starts a [`HistoryWriter`]. Its thread reads the build's file into [`DurationEstimates`], by which the
+//! scheduler starts long tests first. The run's [`Recorder`] hands verdicts to the same thread, which folds each into the
+//! test's [`Record`]. Commands such as `runner history` read these records through a [`HistoryReader`]. The daemon keeps
+//! the durations of all runs on its machine in a [`DurationStore`], for builds that have no history yet.
+//!
+//! ```text
+//!            a run                                                         the daemon of this machine
+//!   lister ──waits briefly──▶ DurationEstimates ◀── own means ── history thread
+//!   scheduler ──expected?───▶                   ◀── the daemon's ◀───── Durations ◀── DurationStore's thread
+//!                                      (only if the tree has none)          ▲               │
+//!   aggregator ──▶ Recorder ──batches──▶ history thread ──▶ HistoryDb   durations           ▼
+//!                                                └──────at the end──────────┘    data/durations.sqlite
+//! ```
 //!
 //! The history never makes a run fail. What cannot be read is unknown, what cannot be written is lost, and one line
 //! reports it.
@@ -17,18 +20,19 @@
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
 mod database;
-mod db;
 mod digests;
-mod mean;
-mod planted;
-mod reader;
+mod duration_store;
+mod estimates;
+mod history_db;
 mod record;
-mod store;
+#[cfg(test)]
+mod tests;
+mod writer;
 
 pub use database::DatabaseError;
-pub use db::HistoryDb;
-pub use digests::{EngineFiles, TestDigests};
-pub use mean::{MAX_SAMPLES, Mean};
-pub use reader::{HistoryReader, KeptTest};
-pub use record::{NewVerdict, Record, UnrunTest};
-pub use store::{DurationStore, Restored, Stored};
+pub use digests::EngineFiles;
+pub use duration_store::{DurationStore, Restored, Stored};
+pub use estimates::DurationEstimates;
+pub use history_db::{HistoryReader, KeptTest};
+pub use record::{Mean, Record, UnrunTest};
+pub use writer::{HistoryWriter, Kept, Recorder};

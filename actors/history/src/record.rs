@@ -4,14 +4,12 @@ use std::time::Duration;
 
 use flotilla_messages::{Outcome, TestReport, Verdict};
 
-use super::mean::Mean;
-
 /// The maximum duration that is believed: peers report how long tests took there.
-const LONGEST: Duration = Duration::from_secs(24 * 60 * 60);
+const MAX_DURATION: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// A verdict to record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NewVerdict {
+pub(crate) struct NewVerdict {
     /// The test's stable identity, [`TestCase::id`](flotilla_messages::TestCase::id).
     pub id: String,
     /// The part of the test's printed name that distinguishes its runs, such as `default, strict`.
@@ -22,17 +20,17 @@ pub struct NewVerdict {
     pub millis: Option<u32>,
     /// True if the test had failed before in the same run.
     pub flaky: bool,
-    /// Identifies the test's content, as [`TestDigests`](super::TestDigests) computes it; 0 if unknown.
+    /// Identifies the test's content, as `TestDigests` computes it; 0 if unknown.
     pub content: u64,
 }
 
 impl NewVerdict {
     /// Takes the verdict from a test's report. The content is not known yet.
-    pub fn of(report: &TestReport, variation: String) -> Self {
+    pub(crate) fn from_report(report: &TestReport, variation: String) -> Self {
         let millis = report
             .output
             .as_ref()
-            .map(|output| output.duration.min(LONGEST).as_millis() as u32);
+            .map(|output| output.duration.min(MAX_DURATION).as_millis() as u32);
         let flaky = report.flaky() && report.attempts().all(|attempt| attempt.changed.is_empty());
         let id = report.id.clone();
         let result = report.verdict();
@@ -50,9 +48,9 @@ impl NewVerdict {
 /// A test that a run ended too early for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnrunTest {
-    /// As [`NewVerdict::id`].
+    /// The test's stable identity, [`TestCase::id`](flotilla_messages::TestCase::id).
     pub id: String,
-    /// As [`NewVerdict::variation`].
+    /// The part of the test's printed name that distinguishes its runs.
     pub variation: String,
 }
 
@@ -75,7 +73,7 @@ pub struct Record {
     pub last_run: u64,
     /// The time of the last change of the outcome; 0 if it has never changed.
     pub last_change: u64,
-    /// The outcome before that change; `None` if there was none, or if an older version of this program recorded it.
+    /// The outcome before that change; `None` if there was none.
     pub changed_from: Option<Outcome>,
     /// The number of runs in which the test failed and then passed.
     pub flaky: u32,
@@ -114,8 +112,8 @@ impl Record {
     }
 
     /// Returns the record after one more run at the time `now`, on this build of the engine; 0 if the build is unknown.
-    pub fn after(before: Option<Self>, noted: &NewVerdict, now: u64, build: u64) -> Self {
-        let result = noted.result;
+    pub(crate) fn after(before: Option<Self>, new: &NewVerdict, now: u64, build: u64) -> Self {
+        let result = new.result;
         let first = Self {
             mean: Mean::default(),
             last: result,
@@ -131,17 +129,14 @@ impl Record {
             flaky_last: false,
             build,
             unexplained: 0,
-            content: noted.content,
+            content: new.content,
         };
         let old = before.unwrap_or(first);
         let changed = before.is_some() && old.last.outcome != result.outcome;
         let is_same = |old: u64, new: u64| new != 0 && old == new;
-        let unexplained =
-            changed && is_same(old.build, build) && is_same(old.content, noted.content);
+        let unexplained = changed && is_same(old.build, build) && is_same(old.content, new.content);
         Self {
-            mean: noted
-                .millis
-                .map_or(old.mean, |millis| old.mean.with(millis)),
+            mean: new.millis.map_or(old.mean, |millis| old.mean.with(millis)),
             last: result,
             previous: before.map(|before| before.last),
             runs: old.runs.saturating_add(1),
@@ -157,13 +152,66 @@ impl Record {
             } else {
                 old.changed_from
             },
-            flaky: old.flaky.saturating_add(u32::from(noted.flaky)),
-            last_flaky: if noted.flaky { now } else { old.last_flaky },
-            flaky_last: noted.flaky,
+            flaky: old.flaky.saturating_add(u32::from(new.flaky)),
+            last_flaky: if new.flaky { now } else { old.last_flaky },
+            flaky_last: new.flaky,
             build,
             unexplained: old.unexplained.saturating_add(u32::from(unexplained)),
-            content: noted.content,
+            content: new.content,
         }
+    }
+}
+
+/// The maximum number of samples in a mean, so that it follows changes of a test (V8's perfdata.py, MAX_SAMPLES).
+const MAX_SAMPLES: u32 = 100;
+
+/// The mean duration of a test: the mean of all its runs or, after 100 of them, one in which each new run
+/// weighs a hundredth.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Mean {
+    /// Milliseconds. Always finite and not negative, whatever was read from a file.
+    millis: f32,
+    /// The number of runs in the mean, at most 100; 0 if nothing is known.
+    samples: u32,
+}
+
+impl Mean {
+    /// Restores a mean that was stored. Values that cannot be a mean result in an empty one.
+    pub fn from_stored(millis: f64, samples: i64) -> Self {
+        let sane =
+            millis.is_finite() && millis >= 0.0 && millis <= f64::from(u32::MAX) && samples > 0;
+        if !sane {
+            return Self::default();
+        }
+        let samples = u32::try_from(samples)
+            .unwrap_or(MAX_SAMPLES)
+            .min(MAX_SAMPLES);
+        Self {
+            millis: millis as f32,
+            samples,
+        }
+    }
+
+    /// Returns the mean after one more run of this many milliseconds.
+    #[must_use]
+    pub fn with(self, millis: u32) -> Self {
+        let samples = (self.samples + 1).min(MAX_SAMPLES);
+        // Rounding must not make it negative.
+        let mean = (self.millis + (millis as f32 - self.millis) / samples as f32).max(0.0);
+        Self {
+            millis: mean,
+            samples,
+        }
+    }
+
+    /// Returns the mean in milliseconds, if anything is known.
+    pub fn millis(self) -> Option<f32> {
+        (self.samples > 0).then_some(self.millis)
+    }
+
+    /// Returns the number of runs in the mean.
+    pub fn samples(self) -> u32 {
+        self.samples
     }
 }
 
@@ -313,5 +361,41 @@ mod tests {
             prop_assert_eq!(record.changes as usize, changes);
             prop_assert_eq!(record.unexplained as usize, changes);
         }
+    }
+
+    proptest! {
+        #[test]
+        fn up_to_a_hundred_samples_it_is_their_mean(samples in prop::collection::vec(0..1_000_000_u32, 1..100)) {
+            let mean = samples.iter().fold(Mean::default(), |mean, &millis| mean.with(millis));
+            let exact = samples.iter().map(|&millis| f64::from(millis)).sum::<f64>() / samples.len() as f64;
+            let got = f64::from(mean.millis().unwrap());
+            prop_assert!((got - exact).abs() <= exact * 1e-4 + 0.01, "{got} for {exact}");
+            prop_assert_eq!(mean.samples() as usize, samples.len());
+        }
+
+        #[test]
+        fn it_stays_between_what_it_has_seen_and_is_known_again(
+            samples in prop::collection::vec(0..u32::MAX, 1..300)
+        ) {
+            let mean = samples.iter().fold(Mean::default(), |mean, &millis| mean.with(millis));
+            let least = *samples.iter().min().unwrap() as f32;
+            let most = *samples.iter().max().unwrap() as f32;
+            let got = mean.millis().unwrap();
+            prop_assert!(got >= least * 0.999 - 1.0 && got <= most * 1.001 + 1.0);
+            prop_assert_eq!(Mean::from_stored(f64::from(got.min(4e9)), i64::from(mean.samples())).samples(), mean.samples());
+        }
+
+        #[test]
+        fn no_numbers_in_a_file_make_nonsense(millis in any::<f64>(), samples in any::<i64>()) {
+            let mean = Mean::from_stored(millis, samples).with(10);
+            prop_assert!(mean.millis().unwrap().is_finite() && mean.samples() <= MAX_SAMPLES);
+        }
+    }
+
+    #[test]
+    fn old_samples_do_not_hold_it_back() {
+        let mean = (0..1000).fold(Mean::default().with(60_000), |mean, _| mean.with(10));
+        assert!(mean.millis().unwrap() < 15.0, "{mean:?}");
+        assert_eq!(Mean::default().millis(), None);
     }
 }

@@ -24,7 +24,7 @@ impl<E: From<ActorDied>> DeathWatch<E> {
         let _ = self.owner.send(event.into());
     }
 
-    /// Reports the actor as dead: it is alive, but cannot continue.
+    /// Reports the actor as dead although it is alive, because it cannot continue.
     pub fn give_up(&self) {
         self.send(ActorDied(self.name));
     }

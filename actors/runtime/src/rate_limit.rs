@@ -8,16 +8,16 @@ const IN_A_ROW: u32 = 10;
 /// The time after which one more event may pass.
 const EVERY: Duration = Duration::from_secs(1);
 /// Log lines about one source: how many at once, and the time after which one more may follow.
-const OF_ONE_SOURCE: (u32, Duration) = (5, Duration::from_secs(600));
+const PER_SOURCE: (u32, Duration) = (5, Duration::from_secs(600));
 /// Log lines about all sources: at most 1,440 a day after the first ones.
-const OF_ALL_SOURCES: (u32, Duration) = (30, Duration::from_secs(60));
+const ALL_SOURCES: (u32, Duration) = (30, Duration::from_secs(60));
 /// Maximum number of sources that are remembered.
 const MAX_SOURCES: usize = 256;
 
 /// A limit that lets a few events through at once and then one per interval, and counts those that it holds back.
 #[derive(Debug)]
 pub struct RateLimit {
-    most: u32,
+    burst: u32,
     every: Duration,
     passed: u32,
     since: Option<Instant>,
@@ -33,13 +33,13 @@ impl Default for RateLimit {
 
 impl RateLimit {
     /// Creates a limit that lets this many events through at once, and then one per second.
-    pub fn in_a_row(most: u32) -> Self {
-        Self::new((most, EVERY))
+    pub fn in_a_row(burst: u32) -> Self {
+        Self::new((burst, EVERY))
     }
 
-    fn new((most, every): (u32, Duration)) -> Self {
+    fn new((burst, every): (u32, Duration)) -> Self {
         Self {
-            most,
+            burst,
             every,
             passed: 0,
             since: None,
@@ -57,7 +57,7 @@ impl RateLimit {
                 .saturating_sub(u32::try_from(regained).unwrap_or(u32::MAX));
             self.since = Some(now);
         }
-        if self.passed >= self.most {
+        if self.passed >= self.burst {
             self.held_back += 1;
             return None;
         }
@@ -79,7 +79,7 @@ impl<S> Default for StrangerLog<S> {
     fn default() -> Self {
         Self {
             sources: BTreeMap::new(),
-            all: RateLimit::new(OF_ALL_SOURCES),
+            all: RateLimit::new(ALL_SOURCES),
             left_out: 0,
         }
     }
@@ -92,11 +92,11 @@ impl<S: Ord> StrangerLog<S> {
         if self.sources.len() >= MAX_SOURCES && !self.sources.contains_key(&source) {
             self.sources.clear();
         }
-        let of_source = self
+        let for_source = self
             .sources
             .entry(source)
-            .or_insert_with(|| RateLimit::new(OF_ONE_SOURCE));
-        if of_source.pass(now).is_none() || self.all.pass(now).is_none() {
+            .or_insert_with(|| RateLimit::new(PER_SOURCE));
+        if for_source.pass(now).is_none() || self.all.pass(now).is_none() {
             self.left_out += 1;
             return None;
         }

@@ -21,7 +21,7 @@ use flotilla_execution::sandbox::{Answer, Sandbox, SandboxControl};
 use flotilla_messages::port::work::RemoteLease;
 use flotilla_messages::{CaseId, Cases, TestCase};
 use flotilla_os::process::scratch;
-use flotilla_runtime::shell::run_later;
+use flotilla_runtime::run_later;
 
 use crate::confine::Confinement;
 use crate::job_process::{JobOwner, JobProcess, JobSetup};

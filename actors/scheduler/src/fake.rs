@@ -27,6 +27,18 @@ pub fn case(id: CaseId, words: &[&str]) -> TestCase {
     }
 }
 
+/// Returns the entry of a test that may run beside any others. Its number is also its history key.
+pub fn entry(number: u64) -> Entry {
+    Entry {
+        id: CaseId(number),
+        slow: false,
+        heavy: false,
+        serial: false,
+        group: None,
+        history_key: number,
+    }
+}
+
 pub fn name(id: CaseId) -> TestName {
     TestName {
         suite: "fake".into(),
@@ -67,14 +79,6 @@ impl Fake {
 
 impl Cases for Fake {
     fn entries(&self) -> Box<dyn Iterator<Item = Entry> + Send + '_> {
-        let entry = |id| Entry {
-            id: CaseId(id),
-            slow: false,
-            heavy: false,
-            serial: false,
-            group: None,
-            history_key: id,
-        };
         Box::new((0..self.count).map(entry))
     }
 

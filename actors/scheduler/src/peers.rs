@@ -8,9 +8,9 @@ use actix::{Addr, Message, Recipient};
 use flotilla_execution::executor::ExecutorId;
 use flotilla_messages::{Cases, ExecSettings};
 
+use crate::Scheduler;
 use crate::aggregator::ResultAggregator;
 use crate::changes::InputWatch;
-use crate::scheduler::Scheduler;
 
 /// The parts of a run that its executors work with.
 #[derive(Clone)]

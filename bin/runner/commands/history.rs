@@ -127,7 +127,7 @@ pub fn main(words: Vec<OsString>) -> Result<(), CommandError> {
     for configuration in known {
         let kept = reader.tests(&configuration, |test| {
             let name = IdParts::new(&test.id);
-            printed_names.allow(name.path, &variation(test))
+            printed_names.allow(name.path, &test.variation)
                 && wanted.takes(name.path, |text| {
                     matched.insert(text.to_owned());
                 })
@@ -172,13 +172,6 @@ fn belongs(what: HistoryView, record: &Record) -> bool {
         HistoryView::Flaky => record.is_flaky(),
         HistoryView::Changed => record.changed_from.is_some(),
     }
-}
-
-/// The part of a test's printed name in brackets.
-fn variation(test: &KeptTest) -> String {
-    test.variation
-        .clone()
-        .unwrap_or_else(|| IdParts::new(&test.id).variation())
 }
 
 /// Sorts the tests as they are shown. Of two with the same names, only the one that ran last is kept: their ids differ
@@ -236,7 +229,7 @@ fn limit(n: usize) -> usize {
 
 fn line(what: HistoryView, test: &KeptTest) -> String {
     let record = &test.record;
-    let name = match variation(test) {
+    let name = match &test.variation {
         none if none.is_empty() => typed(IdParts::new(&test.id).path).into_owned(),
         variation => format!("{} ({variation})", typed(IdParts::new(&test.id).path)),
     };
@@ -343,7 +336,7 @@ fn as_json(all: &[(String, Vec<KeptTest>)], n: usize) -> String {
             shown.push(Shown {
                 configuration,
                 name: IdParts::new(id).path,
-                variant: variation(test),
+                variant: test.variation.clone(),
                 id,
                 mean_seconds: record.mean.millis().map(|millis| millis / 1000.0),
                 outcome: record.last.outcome.as_str(),

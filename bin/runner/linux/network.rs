@@ -11,6 +11,7 @@ use flotilla_cluster::daemon_client::{
 use flotilla_cluster::peers::PeersOptions;
 use flotilla_cluster::proxy::{PeerNames, Reach, Target};
 use flotilla_execution::pool::Permits;
+use flotilla_history::DurationEstimates;
 use flotilla_messages::packet::{Elsewhere, Engine, Native};
 use flotilla_messages::port::local::{LinkView, PeerView, Question, TestDuration};
 use flotilla_messages::port::work::WORK_PORT;
@@ -22,8 +23,7 @@ use flotilla_net::trust::{Ledger, Policy};
 use flotilla_os::machine::allow_open_files;
 use flotilla_os::{ReadRoot, unix_seconds};
 use flotilla_report::ReportFiles;
-use flotilla_scheduler::history::DurationEstimates;
-use flotilla_scheduler::scheduler::INFRA_RETRIES;
+use flotilla_scheduler::INFRA_RETRIES;
 use flotilla_store::engine::{SurveyError, survey};
 use flotilla_store::inputs::{Placed, Selection};
 use flotilla_suites::{Bound, Inputs, Outside, Products, RESERVED};

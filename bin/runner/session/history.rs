@@ -6,14 +6,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use flotilla_history::{DatabaseError, EngineFiles, HistoryReader, UnrunTest};
+use flotilla_history::{
+    DatabaseError, DurationEstimates, EngineFiles, HistoryReader, HistoryWriter, Kept, UnrunTest,
+};
 use flotilla_messages::hash::{Fnv, hash};
 use flotilla_messages::port::local::LONGEST_TEXT;
 use flotilla_messages::{Cases, Reporter, RunEnd, history_key};
 use flotilla_os::ReadRoot;
 use flotilla_os::files::BUILD_HISTORY_DIR;
 use flotilla_report::record::RecordStore;
-use flotilla_scheduler::history::{DurationEstimates, HistoryWriter, Kept};
 use flotilla_store::engine::with_files_beside;
 use flotilla_suites::{Description, Products, Repeats};
 

@@ -19,7 +19,7 @@ use flotilla_report::{
     Rerun, Scorer, random_order,
 };
 use flotilla_scheduler::changes::WatchOptions;
-use flotilla_scheduler::scheduler::{ConfirmFailures, Reruns};
+use flotilla_scheduler::{ConfirmFailures, Reruns};
 use flotilla_suites::{
     Conventions, Description, Options, Products, Repeats, Scoring, Shard, Warming, has_suite,
 };
@@ -375,7 +375,7 @@ fn options(
         },
         reruns: Reruns {
             count: settings.rerun_failures_count,
-            most_tests: settings.rerun_failures_max.unwrap_or(MAX_RERUN),
+            max_tests: settings.rerun_failures_max.unwrap_or(MAX_RERUN),
             never_alone: control.until_fail || tree.repeats().is_several(),
         },
         flaky_fails: match settings.flaky {

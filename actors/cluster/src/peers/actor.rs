@@ -16,12 +16,11 @@ use flotilla_messages::wire::Hello;
 use flotilla_messages::{Cases, EventKind, ExecSettings, Fingerprint, PeerNews, PeerPart};
 use flotilla_net::link;
 use flotilla_os::starting_threads;
-use flotilla_runtime::reactor_now;
-use flotilla_runtime::shell::run_later;
+use flotilla_runtime::{reactor_now, run_later};
 use flotilla_scheduler::aggregator::{AggregatorMsg, ResultAggregator};
 use flotilla_scheduler::changes::InputWatch;
 use flotilla_scheduler::peers::{RunParts, StopPeers};
-use flotilla_scheduler::scheduler::{HowMany, PeersWanted, Rated, Rates, Scheduler, TimeLeft};
+use flotilla_scheduler::{HowMany, PeersWanted, Rated, Rates, Scheduler, TimeLeft};
 use flotilla_store::inputs::{ScanError, StatCache, scan};
 
 use super::core::{Effect, Input, PeersCore};

@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 use flotilla_messages::amount::bytes;
 use flotilla_messages::{Fingerprint, PeerPart};
-use flotilla_scheduler::scheduler::Candidates;
+use flotilla_scheduler::Candidates;
 
 use crate::proxy::{Excuse, ProxyEnd, Reach, Target};
 

@@ -22,10 +22,9 @@ use flotilla_net::link::{
     Close, IsOverdue, Link, LinkEvent, LinkNews, SendMessage, WaitForCapacity,
 };
 use flotilla_net::trust::identity::Identity;
-use flotilla_runtime::reactor_now;
-use flotilla_runtime::shell::{CoreActor, run_later};
+use flotilla_runtime::{CoreActor, reactor_now, run_later};
+use flotilla_scheduler::Join;
 use flotilla_scheduler::changes::SentChanges;
-use flotilla_scheduler::scheduler::Join;
 use flotilla_store::inputs::{SendError, Tree};
 use tokio::sync::mpsc;
 

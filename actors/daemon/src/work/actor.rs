@@ -20,8 +20,7 @@ use flotilla_net::link::{Close, KEY_NOT_TRUSTED, Link, LinkEvent, LinkId, LinkNe
 use flotilla_net::trust::TrustedKeys;
 use flotilla_os::process::RunId;
 use flotilla_os::unix_seconds;
-use flotilla_runtime::shell::{CoreActor, Timed, Timer};
-use flotilla_runtime::{reactor_now, runtime};
+use flotilla_runtime::{CoreActor, Timed, Timer, has_runtime, reactor_now};
 use flotilla_sandbox::confine::Confinement;
 use flotilla_sandbox::job_process::{JobOwner, JobProcess};
 
@@ -210,7 +209,7 @@ impl WorkSession {
     }
 
     fn start(&mut self, run: RunId, place: &Place, context: &mut Context<Self>) {
-        if self.core.is_over() || !runtime::is_there() {
+        if self.core.is_over() || !has_runtime() {
             return;
         }
         let SessionDeps {

@@ -21,8 +21,7 @@ use flotilla_net::link::{
     ChangeOwner, Close, KEY_NOT_TRUSTED, Link, LinkEvent, LinkId, LinkNews, Listening, SendMessage,
 };
 use flotilla_net::trust::{Decision, TrustedKeys};
-use flotilla_runtime::shell::CoreActor;
-use flotilla_runtime::{DeathWatch, reactor_now};
+use flotilla_runtime::{CoreActor, DeathWatch, reactor_now};
 use flotilla_sandbox::confine::Confinement;
 use flotilla_store::engine::Machine;
 use tokio::sync::oneshot;

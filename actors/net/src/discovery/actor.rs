@@ -7,8 +7,7 @@ use std::time::{Duration, Instant};
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, MessageResult, Recipient};
 use ed25519_dalek::SigningKey;
 use flotilla_messages::{DatagramKind, Fingerprint, Label, MachineName, Presence};
-use flotilla_runtime::reactor_now;
-use flotilla_runtime::shell::{Timed, Timer};
+use flotilla_runtime::{Timed, Timer, reactor_now};
 
 use super::sockets::Network;
 use super::udp_thread::{DatagramCounters, Received, UdpThread};

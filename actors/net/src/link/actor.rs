@@ -13,8 +13,7 @@ use ed25519_dalek::VerifyingKey;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::wire::{Codec, EncodeError, Greeting, Hello, Limits, Packet, Refused};
-use flotilla_runtime::shell::{CoreActor, Timed, Timer};
-use flotilla_runtime::{reactor_now, runtime};
+use flotilla_runtime::{CoreActor, Timed, Timer, has_runtime, reactor_now};
 use serde::Serialize;
 
 use super::connect::{Secured, Securing, dialled};
@@ -248,7 +247,7 @@ impl<M: WireMessage> Link<M> {
     }
 
     fn secured(&mut self, result: Result<Secured, End>, context: &mut Context<Self>) {
-        if !runtime::is_there() {
+        if !has_runtime() {
             return;
         }
         let Secured {

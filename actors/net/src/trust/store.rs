@@ -13,8 +13,7 @@ use flotilla_messages::port::status::{MAX_ISSUERS, Serial};
 use flotilla_messages::statement::SignedStatement;
 use flotilla_os::unix_seconds;
 use flotilla_runtime::rate_limit::{RateLimit, StrangerLog};
-use flotilla_runtime::shell::{Timed, Timer, run_later};
-use flotilla_runtime::{Watched, reactor_now};
+use flotilla_runtime::{Timed, Timer, Watched, reactor_now, run_later};
 use serde_bytes::ByteBuf;
 
 use super::core::{Hearsay, Input, MAX_TRUSTED};

@@ -8,7 +8,7 @@ use flotilla_messages::{
     RunEnd, RunStatus, StopReason, Summary, TestReport,
 };
 
-use super::message::{AggregatorMsg, Attempt};
+use super::{AggregatorMsg, Attempt};
 
 /// What a run does with verdicts.
 #[derive(Clone, Debug, Default)]
@@ -98,7 +98,9 @@ impl AggregatorCore {
                         .event(now, EventKind::Asked(Asked::Running(running))),
                 );
             }
-            AggregatorMsg::Broken(cause) => self.cause = self.cause.take().or(Some(cause)),
+            AggregatorMsg::Broken(cause) => {
+                self.cause.get_or_insert(cause);
+            }
             AggregatorMsg::GivenUp(error) => {
                 self.progress.left(error.test, None);
                 self.stopped.get_or_insert(StopReason::Infrastructure);
@@ -107,34 +109,7 @@ impl AggregatorCore {
             AggregatorMsg::Left { test, runs_on } => self.progress.left(test, runs_on),
             AggregatorMsg::Resumed(paused) => self.progress.resumed(paused),
             AggregatorMsg::Over { not_run, all_found } => {
-                self.done = true;
-                let counts = Counts {
-                    infra_errors: self.infra_errors.len() as u64,
-                    ..self.progress.stats().counts
-                };
-                let is_whole = self.stopped.is_none() && counts.finished() > 0;
-                let summary = Summary {
-                    counts,
-                    skipped: self.skipped + counts.skipped,
-                    not_run: not_run.len() as u64,
-                    listing_complete: all_found,
-                    stopped: self.stopped,
-                    elapsed: self.progress.elapsed(if is_whole {
-                        self.last_verdict
-                    } else {
-                        now.instant
-                    }),
-                    flaky_fails: self.policy.flaky_fails,
-                    timeout_fails: self.policy.timeout_fails,
-                };
-                let infra_errors = std::mem::take(&mut self.infra_errors);
-                let omissions = std::mem::take(&mut self.policy.omissions);
-                let end = RunEnd {
-                    infra_errors,
-                    omissions,
-                    cause: self.cause.take(),
-                    ..self.progress.end(summary, not_run)
-                };
+                let end = self.finish(now, not_run, all_found);
                 events.push(
                     self.progress
                         .event(now, EventKind::RunFinished(Box::new(end))),
@@ -156,6 +131,39 @@ impl AggregatorCore {
     /// Returns the state of the run at `now`.
     pub fn status(&self, now: Moment) -> RunStatus {
         self.progress.status(now)
+    }
+
+    /// Sums the run up.
+    fn finish(&mut self, now: Moment, not_run: Vec<CaseId>, all_found: bool) -> RunEnd {
+        self.done = true;
+        let counts = Counts {
+            infra_errors: self.infra_errors.len() as u64,
+            ..self.progress.stats().counts
+        };
+        // The time of a whole run ends with its last verdict, although the listing may end later.
+        let is_whole = self.stopped.is_none() && counts.finished() > 0;
+        let summary = Summary {
+            counts,
+            skipped: self.skipped + counts.skipped,
+            not_run: not_run.len() as u64,
+            listing_complete: all_found,
+            stopped: self.stopped,
+            elapsed: self.progress.elapsed(if is_whole {
+                self.last_verdict
+            } else {
+                now.instant
+            }),
+            flaky_fails: self.policy.flaky_fails,
+            timeout_fails: self.policy.timeout_fails,
+        };
+        let infra_errors = std::mem::take(&mut self.infra_errors);
+        let omissions = std::mem::take(&mut self.policy.omissions);
+        RunEnd {
+            infra_errors,
+            omissions,
+            cause: self.cause.take(),
+            ..self.progress.end(summary, not_run)
+        }
     }
 
     fn verdict(&mut self, now: Moment, mut report: TestReport, events: &mut Vec<Event>) {
@@ -248,7 +256,7 @@ mod tests {
 
     use flotilla_messages::{Counts, Expectation, Judgement, Outcome, Output, Place, Times};
 
-    use super::super::actor::now;
+    use super::super::now;
     use super::*;
 
     fn after(moment: Moment, seconds: u64) -> Moment {

@@ -21,12 +21,13 @@ pub(super) struct WatchedEngines {
 impl WatchedEngines {
     /// Watches these programs from now on. `builtin` is the built-in shell, which loads nothing from its directory.
     pub(super) fn from_now(programs: Vec<PathBuf>, builtin: &Path) -> Self {
-        let beside = watched(&programs, |program| match program == builtin {
-            true => vec![program.clone()],
-            false => with_files_beside(program)
-                .into_iter()
-                .filter(|path| path == program || is_of_engine(path))
-                .collect(),
+        let beside = watched(&programs, |program| {
+            if program == builtin {
+                return vec![program.clone()];
+            }
+            let mut files = with_files_beside(program);
+            files.retain(|path| path == program || is_engine_file(path));
+            files
         });
         Self {
             programs,
@@ -38,7 +39,14 @@ impl WatchedEngines {
     /// Finds the other libraries, and reads all files that the cache in this file does not know.
     pub(super) fn read(&self, library_path: &[PathBuf], cache: Option<&Path>) {
         let libraries = |program: &PathBuf| {
-            let found = survey(std::slice::from_ref(program), library_path).unwrap_or_default();
+            let found =
+                survey(std::slice::from_ref(program), library_path).unwrap_or_else(|error| {
+                    log::debug!(
+                        "the libraries of {} are not watched: {error}",
+                        program.display()
+                    );
+                    Default::default()
+                });
             let is_new = |path: &PathBuf| self.beside.iter().all(|(file, _)| file.path() != path);
             found.libraries.into_values().filter(is_new).collect()
         };
@@ -51,11 +59,14 @@ impl WatchedEngines {
             return;
         };
         let mut cache = StatCache::load(path);
-        self.files(None)
-            .for_each(|file| file.read_original(&mut cache));
-        if let Some(directory) = path.parent().filter(|_| !cache.is_empty()) {
-            // If this fails, so does saving.
-            let _ = flotilla_os::create_dirs(directory);
+        for file in self.files(None) {
+            file.read_original(&mut cache);
+        }
+        if !cache.is_empty()
+            && let Some(directory) = path.parent()
+            && let Err(error) = flotilla_os::create_dirs(directory)
+        {
+            log::debug!("cannot create {}: {error}", directory.display());
         }
         if let Err(error) = cache.save() {
             log::info!("the next run will read the engine again: {error}");
@@ -79,7 +90,7 @@ impl WatchedEngines {
             .beside
             .iter()
             .chain(self.elsewhere.get().into_iter().flatten());
-        all.filter(move |(_, of)| number.is_none_or(|number| of.contains(&number)))
+        all.filter(move |(_, users)| number.is_none_or(|number| users.contains(&number)))
             .map(|(file, _)| file)
     }
 }
@@ -88,18 +99,18 @@ impl WatchedEngines {
 fn watched(programs: &[PathBuf], files_of: impl Fn(&PathBuf) -> Vec<PathBuf>) -> Vec<EngineFile> {
     let mut files: BTreeMap<PathBuf, Vec<usize>> = BTreeMap::new();
     for (number, program) in programs.iter().enumerate() {
-        files_of(program)
-            .into_iter()
-            .for_each(|path| files.entry(path).or_default().push(number));
+        for path in files_of(program) {
+            files.entry(path).or_default().push(number);
+        }
     }
     files
         .into_iter()
-        .filter_map(|(path, of)| Some((WatchedFile::from_now(path)?, of)))
+        .filter_map(|(path, users)| Some((WatchedFile::from_now(path)?, users)))
         .collect()
 }
 
 /// Whether a file beside a program is a library, or data that V8 loads. Other data may be the output of tests.
-fn is_of_engine(path: &Path) -> bool {
+fn is_engine_file(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     !(name.ends_with(".bin") || name.ends_with(".dat"))
         || [

@@ -8,7 +8,7 @@ use flotilla_messages::case::normalize;
 use flotilla_store::inputs::{ScannedFile, WatchedFile};
 
 /// The number of bytes at the start of a file in which the paths of other files are looked for.
-const SEARCHED: u64 = 64 << 10;
+const MAX_SEARCHED_BYTES: u64 = 64 << 10;
 
 /// The inputs of a run, without its engines.
 pub struct WatchedInputs {
@@ -101,7 +101,7 @@ impl WatchedInputs {
 
     /// Returns the files whose paths are words of this one, relative to it or to the root.
     fn mentioned_by(&self, file: &WatchedFile) -> Vec<usize> {
-        let head = file.head(SEARCHED).unwrap_or_default();
+        let head = file.head(MAX_SEARCHED_BYTES).unwrap_or_default();
         let text = String::from_utf8_lossy(&head);
         let words = text.split(|char: char| !char.is_alphanumeric() && !"./_-".contains(char));
         let paths: BTreeSet<&str> = words.filter(|word| word.contains(['.', '/'])).collect();

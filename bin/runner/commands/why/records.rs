@@ -113,7 +113,6 @@ pub fn older_changes(
                     variation,
                     record,
                 }: KeptTest| {
-        let variation = variation.unwrap_or_else(|| IdParts::new(&id).variation());
         let is_news = results.is_empty()
             || results
                 .iter()

@@ -7,7 +7,7 @@ use flotilla_execution::executor::{
 };
 use flotilla_messages::{CaseId, Outcome, Place, RunEnd, StopReason, TestReport};
 use flotilla_net::trust::TrustedKeys;
-use flotilla_scheduler::scheduler::{ConfirmFailures, Effect, INFRA_RETRIES, Input};
+use flotilla_scheduler::{ConfirmFailures, Effect, INFRA_RETRIES, Input};
 
 use super::plan::{ANCHOR, MILLI, Micros, Nature, key};
 use super::pool::{NO_SPACE, stamp};

@@ -8,7 +8,7 @@ use std::time::Duration;
 use ed25519_dalek::SigningKey;
 use fastrand::Rng;
 use flotilla_messages::{CaseId, Entry, Fingerprint, Outcome, TestCase, TestGroup};
-use flotilla_scheduler::scheduler::ConfirmFailures;
+use flotilla_scheduler::ConfirmFailures;
 
 /// True time in microseconds. The clock of each machine differs from it.
 pub type Micros = u64;

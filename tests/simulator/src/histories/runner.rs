@@ -18,7 +18,7 @@ use flotilla_messages::{CaseId, EventKind, Fingerprint, Moment, PeerNews, Place}
 use flotilla_net::link::{Admission, LinkId};
 use flotilla_net::trust::TrustedKeys;
 use flotilla_scheduler::aggregator::{self, AggregatorMsg, VerdictPolicy};
-use flotilla_scheduler::scheduler::{self, FailureLimit, NoHistory, Reruns};
+use flotilla_scheduler::{self as scheduler, FailureLimit, Reruns, SchedulerOptions};
 
 use super::audit::Audit;
 use super::daemon::{Daemon, stored_trust};
@@ -121,17 +121,20 @@ impl Runner {
         let mut runner = Self {
             pid: room.pid,
             run,
-            scheduler: scheduler::SchedulerCore::new(plan.confirm, Box::new(NoHistory))
-                .with_reruns(Reruns {
+            scheduler: scheduler::SchedulerCore::new(SchedulerOptions {
+                confirm_failures: plan.confirm,
+                reruns: Reruns {
                     count: Some(plan.reruns),
-                    most_tests: 5,
+                    max_tests: 5,
                     ..Reruns::default()
-                })
-                .with_limit(FailureLimit {
+                },
+                failure_limit: FailureLimit {
                     failures: plan.failure_limit,
                     flaky_counts: plan.flaky_fails,
-                    local_jobs,
-                }),
+                    local_slots: local_jobs,
+                },
+                ..SchedulerOptions::default()
+            }),
             aggregator: aggregator::AggregatorCore::new(policy, room.now),
             peers: peers::PeersCore::new(slots == 0, INFRA_WAIT),
             proxies: BTreeMap::new(),

@@ -10,8 +10,8 @@ use flotilla_messages::wire::Hello;
 use flotilla_messages::{EventKind, Fingerprint};
 use flotilla_net::link::{self, Allowance, End};
 use flotilla_net::{membership, trust};
+use flotilla_scheduler as scheduler;
 use flotilla_scheduler::aggregator::AggregatorMsg;
-use flotilla_scheduler::scheduler;
 
 use super::plan::{Fault, MILLI};
 

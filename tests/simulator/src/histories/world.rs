@@ -7,7 +7,7 @@ use flotilla_messages::StopReason;
 use flotilla_messages::port::work::WORK_PORT;
 use flotilla_messages::statement::{LIFETIME, SKEW};
 use flotilla_net::trust;
-use flotilla_scheduler::scheduler;
+use flotilla_scheduler as scheduler;
 
 use super::audit::ENDINGS;
 use super::daemon::Daemon;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use flotilla_scheduler::Candidates;
 use proptest::prelude::*;
 
 use super::*;

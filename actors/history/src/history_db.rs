@@ -1,0 +1,468 @@
+//! The history file of a build: the outcomes and durations of each test, by configuration.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use flotilla_messages::{Outcome, Verdict, history_key};
+use rusqlite::types::{FromSql, FromSqlError, FromSqlResult, ValueRef};
+use rusqlite::{Connection, OptionalExtension, Row, params};
+
+use crate::database::{self, Database, DatabaseError, Schema};
+use crate::digests::EngineFiles;
+use crate::record::{Mean, NewVerdict, Record, UnrunTest};
+
+const SCHEMA: Schema = Schema {
+    application: i32::from_be_bytes(*b"FLhs"),
+    prerelease_application: Some(i32::from_be_bytes(*b"FLhi")),
+    version: 1,
+    create: "
+        CREATE TABLE configurations (
+            id INTEGER PRIMARY KEY,
+            name TEXT NOT NULL UNIQUE      -- architecture, mode, engine, and options that change what tests do
+        ) STRICT;
+        CREATE TABLE tests (
+            key INTEGER PRIMARY KEY,       -- FNV-1a of the id
+            id TEXT NOT NULL,              -- the test's stable identity: suite, name, variant
+            variation TEXT NOT NULL        -- the part of the printed name in brackets
+        ) STRICT;
+        CREATE TABLE results (
+            configuration INTEGER NOT NULL,
+            test INTEGER NOT NULL,
+            millis REAL NOT NULL,          -- running mean of its durations
+            samples INTEGER NOT NULL,      -- number of durations in the mean, at most 100
+            outcome TEXT NOT NULL,         -- of the last run: PASS, FAIL, CRASH, TIMEOUT
+            as_expected INTEGER NOT NULL,
+            previous_outcome TEXT,         -- of the run before
+            previous_as_expected INTEGER,
+            runs INTEGER NOT NULL,
+            unexpected INTEGER NOT NULL,   -- of these runs
+            changes INTEGER NOT NULL,      -- runs whose outcome differs from the one before
+            last_run INTEGER NOT NULL,     -- seconds since 1970
+            last_change INTEGER NOT NULL,  -- likewise; 0: never
+            changed_from TEXT,             -- the outcome before the last change
+            flaky INTEGER NOT NULL,        -- runs in which it failed and then passed
+            last_flaky INTEGER NOT NULL,   -- as last_change
+            flaky_last INTEGER NOT NULL,   -- whether it did in the last run
+            build INTEGER NOT NULL,        -- tells builds of the engine apart
+            unexplained INTEGER NOT NULL,  -- changes with the same build and content
+            content INTEGER NOT NULL,      -- digest of the test's content
+            PRIMARY KEY (configuration, test)
+        ) STRICT, WITHOUT ROWID;
+        CREATE TABLE unrun (               -- tests that a run ended too early for, and that have not run since
+            configuration INTEGER NOT NULL,
+            test INTEGER NOT NULL,
+            since INTEGER NOT NULL,        -- as results.last_run
+            PRIMARY KEY (configuration, test)
+        ) STRICT, WITHOUT ROWID;
+        CREATE TABLE engines (
+            stamp INTEGER PRIMARY KEY,     -- of the files' paths, sizes and times
+            digest INTEGER NOT NULL        -- of their content, as results.build
+        ) STRICT;
+        CREATE TABLE upkeep (              -- a row for each of the last days with runs
+            pruned INTEGER NOT NULL        -- as results.last_run
+        ) STRICT;
+        INSERT INTO upkeep VALUES (0);
+    ",
+};
+
+/// Selects the row that [`read_record`] reads, by the ids of its configuration and its test.
+const SELECT_RESULT: &str = "SELECT * FROM results WHERE configuration = ?1 AND test = ?2";
+/// The number of columns of `results`.
+const RESULT_COLUMNS: usize = 20;
+const WRITE_RESULT: &str = "INSERT OR REPLACE INTO results VALUES \
+    (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13, ?14, ?15, ?16, ?17, ?18, ?19, ?20)";
+/// A condition on rows: they belong to the configuration whose name is the first parameter.
+const IN_CONFIGURATION: &str =
+    "configuration = (SELECT c.id FROM configurations AS c WHERE c.name = ?1)";
+/// The number of days to keep results after the test's last run: older ones say little about the current test. Only days
+/// with runs count, so a clock that jumps ahead costs one day.
+const RETENTION_DAYS: i64 = 90;
+/// The minimum time in seconds between two searches for old results: a day.
+const PRUNE_INTERVAL: u64 = 24 * 60 * 60;
+
+/// The history of one configuration, open for writing. Times are in seconds since 1970.
+#[derive(Debug)]
+pub(crate) struct HistoryDb {
+    database: Database,
+    configuration: String,
+    /// Identifies the engine's files by their content; 0 if unknown.
+    build: u64,
+}
+
+impl HistoryDb {
+    /// Opens the history in this file; `None` if there is none.
+    pub fn open(path: &Path, configuration: &str) -> Result<Option<Self>, DatabaseError> {
+        let database = Database::open(path, &SCHEMA)?;
+        Ok(database.map(|database| Self::new(database, configuration)))
+    }
+
+    /// Opens the history in this file, and creates it if there is none.
+    pub fn open_or_create(path: &Path, configuration: &str) -> Result<Self, DatabaseError> {
+        Ok(Self::new(
+            Database::open_or_create(path, &SCHEMA)?,
+            configuration,
+        ))
+    }
+
+    fn new(database: Database, configuration: &str) -> Self {
+        Self {
+            database,
+            configuration: configuration.to_owned(),
+            build: 0,
+        }
+    }
+
+    /// Renames a damaged or outdated history, unless another process has already replaced it. Returns the new path.
+    pub fn set_aside(path: &Path) -> Result<Option<PathBuf>, DatabaseError> {
+        database::set_aside(path, &SCHEMA)
+    }
+
+    /// Sets the engine of new results. Its files are read unless their times prove that they are known.
+    pub fn set_engine(&mut self, engine: &EngineFiles) -> Result<(), DatabaseError> {
+        self.build = self
+            .database
+            .read(|connection| engine_digest(connection, engine))?;
+        Ok(())
+    }
+
+    /// Moves what was written from the -wal file into the file itself, so that a copy of that has everything. Waits for
+    /// the disk, but not for other processes: the last of them does it.
+    pub fn checkpoint(self) -> Result<(), DatabaseError> {
+        self.database.read(|connection| {
+            if connection.total_changes() == 0 {
+                return Ok(());
+            }
+            connection.busy_timeout(Duration::ZERO)?;
+            connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()))
+        })
+    }
+
+    /// Returns the mean duration in milliseconds of each test that has one, by history key, in no particular order.
+    /// Returns what has been read so far once `go_on` returns false: a history of half a million tests takes a while.
+    pub fn means(&self, go_on: &dyn Fn() -> bool) -> Result<Vec<(u64, f32)>, DatabaseError> {
+        self.database.read(|connection| {
+            let sql = format!("SELECT test, millis, samples FROM results WHERE {IN_CONFIGURATION}");
+            let mut statement = connection.prepare(&sql)?;
+            let mut rows = statement.query([&self.configuration])?;
+            let mut means = Vec::new();
+            while let Some(row) = rows.next()? {
+                let key: i64 = row.get(0)?;
+                if let Some(millis) = Mean::from_stored(row.get(1)?, row.get(2)?).millis() {
+                    means.push((key.cast_unsigned(), millis));
+                }
+                if means.len().is_multiple_of(1024) && !go_on() {
+                    break;
+                }
+            }
+            Ok(means)
+        })
+    }
+
+    /// Records these verdicts at the time `now`: all of them, or none after an error. Builds on what other processes have
+    /// written meanwhile.
+    pub fn write(&mut self, verdicts: &[NewVerdict], now: u64) -> Result<(), DatabaseError> {
+        // Sorted by key, so that neighbours in the file are written together. Verdicts on one test keep their order.
+        let mut ordered: Vec<(i64, &NewVerdict)> = verdicts
+            .iter()
+            .map(|verdict| (history_key(&verdict.id).cast_signed(), verdict))
+            .collect();
+        ordered.sort_by_key(|(key, _)| *key);
+        self.database.write(|transaction| {
+            let configuration = configuration_id(transaction, &self.configuration)?;
+            let any_unrun = "SELECT EXISTS (SELECT 1 FROM unrun WHERE configuration = ?1)";
+            let any_unrun: bool =
+                transaction.query_row(any_unrun, [configuration], |row| row.get(0))?;
+            let mut delete_unrun =
+                transaction.prepare("DELETE FROM unrun WHERE configuration = ?1 AND test = ?2")?;
+            let mut select_result = transaction.prepare(SELECT_RESULT)?;
+            let mut write_result = transaction.prepare(WRITE_RESULT)?;
+            let mut write_test =
+                transaction.prepare("INSERT OR REPLACE INTO tests VALUES (?1, ?2, ?3)")?;
+            for (key, verdict) in ordered {
+                let before = select_result
+                    .query_row([configuration, key], read_record)
+                    .optional()?;
+                if before.is_none() {
+                    write_test.execute(params![key, verdict.id, verdict.variation])?;
+                }
+                if any_unrun {
+                    delete_unrun.execute([configuration, key])?;
+                }
+                let after = Record::after(before, verdict, now, self.build);
+                write_result.execute(params![
+                    configuration,
+                    key,
+                    after.mean.millis().unwrap_or_default(),
+                    after.mean.samples(),
+                    after.last.outcome.as_str(),
+                    after.last.as_expected,
+                    after.previous.map(|previous| previous.outcome.as_str()),
+                    after.previous.map(|previous| previous.as_expected),
+                    after.runs,
+                    after.unexpected,
+                    after.changes,
+                    after.last_run.cast_signed(),
+                    after.last_change.cast_signed(),
+                    after.changed_from.map(Outcome::as_str),
+                    after.flaky,
+                    after.last_flaky.cast_signed(),
+                    after.flaky_last,
+                    after.build.cast_signed(),
+                    after.unexplained,
+                    after.content.cast_signed(),
+                ])?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Records that a run ended too early for these tests at the time `now`: all of them, or none after an error.
+    pub fn write_unrun(&mut self, tests: &[UnrunTest], now: u64) -> Result<(), DatabaseError> {
+        self.database.write(|transaction| {
+            let configuration = configuration_id(transaction, &self.configuration)?;
+            let mut write_test =
+                transaction.prepare("INSERT OR IGNORE INTO tests VALUES (?1, ?2, ?3)")?;
+            let mut write_unrun =
+                transaction.prepare("INSERT OR REPLACE INTO unrun VALUES (?1, ?2, ?3)")?;
+            for test in tests {
+                let key = history_key(&test.id).cast_signed();
+                write_test.execute(params![key, test.id, test.variation])?;
+                write_unrun.execute([configuration, key, now.cast_signed()])?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Deletes tests that have not run on the last ninety days with runs, in all configurations; at most once a day.
+    /// Returns whether it searched for them.
+    pub fn prune(&mut self, now: u64) -> Result<bool, DatabaseError> {
+        let last = "SELECT pruned FROM upkeep ORDER BY rowid DESC LIMIT 1";
+        let last: i64 = self
+            .database
+            .read(|connection| connection.query_row(last, [], |row| row.get(0)))?;
+        // A clock that was ahead for a while must not postpone this for ever.
+        if last > now.saturating_sub(PRUNE_INTERVAL).cast_signed() && last <= now.cast_signed() {
+            return Ok(false);
+        }
+        self.database.write(|transaction| {
+            transaction.execute("INSERT INTO upkeep VALUES (?1)", [now.cast_signed()])?;
+            let old_days = "DELETE FROM upkeep WHERE rowid < last_insert_rowid() - ?1";
+            if transaction.execute(old_days, [RETENTION_DAYS])? == 0 {
+                return Ok(true);
+            }
+            let oldest: i64 = transaction.query_row("SELECT min(pruned) FROM upkeep", [], |row| row.get(0))?;
+            let gone = transaction.execute("DELETE FROM results WHERE last_run < ?1", [oldest])?
+                + transaction.execute("DELETE FROM unrun WHERE since < ?1", [oldest])?;
+            if gone > 0 {
+                transaction.execute_batch(
+                    "DELETE FROM tests
+                     WHERE key NOT IN (SELECT test FROM results) AND key NOT IN (SELECT test FROM unrun);
+                     DELETE FROM engines WHERE digest NOT IN (SELECT build FROM results);
+                     DELETE FROM configurations
+                     WHERE id NOT IN (SELECT configuration FROM results)
+                       AND id NOT IN (SELECT configuration FROM unrun);",
+                )?;
+                log::info!("removed {gone} results of tests that have not run for 90 days");
+            }
+            Ok(true)
+        })
+    }
+}
+
+#[cfg(test)]
+impl HistoryDb {
+    /// Returns the record of the test with this stable identity.
+    pub fn record(&self, id: &str) -> Result<Option<Record>, DatabaseError> {
+        let sql = format!("SELECT * FROM results WHERE {IN_CONFIGURATION} AND test = ?2");
+        let key = history_key(id).cast_signed();
+        self.database.read(|connection| {
+            connection
+                .query_row(&sql, params![self.configuration, key], read_record)
+                .optional()
+        })
+    }
+
+    /// Makes SQLite refuse to let the file grow.
+    pub fn fill_disk(&self) {
+        self.database
+            .read(|connection| connection.pragma_update(None, "max_page_count", 1))
+            .unwrap();
+    }
+}
+
+/// Returns the id of a configuration, which is added if it is missing. The id is not kept between transactions: another
+/// run may delete the configuration if all its tests are old.
+fn configuration_id(connection: &Connection, name: &str) -> rusqlite::Result<i64> {
+    let sql = "INSERT INTO configurations (name) VALUES (?1) ON CONFLICT DO UPDATE SET name = name RETURNING id";
+    connection.query_row(sql, [name], |row| row.get(0))
+}
+
+/// Returns the number that identifies an engine's files by their content; 0 if it is unknown.
+fn engine_digest(connection: &Connection, engine: &EngineFiles) -> rusqlite::Result<u64> {
+    if engine.0.is_empty() {
+        return Ok(0);
+    }
+    let stamp = engine.lasting_stamp().map(u64::cast_signed);
+    let known = "SELECT digest FROM engines WHERE stamp = ?1";
+    let known = connection.query_row(known, [stamp], |row| row.get::<_, i64>(0));
+    if let Some(digest) = known.optional()? {
+        return Ok(digest.cast_unsigned());
+    }
+    let digest = match engine.digest() {
+        Ok(digest) => digest,
+        Err(error) => {
+            log::info!("cannot tell builds of the engine apart: {error}");
+            return Ok(0);
+        }
+    };
+    if let Some(stamp) = stamp {
+        connection.execute(
+            "INSERT OR REPLACE INTO engines VALUES (?1, ?2)",
+            [stamp, digest.cast_signed()],
+        )?;
+    }
+    Ok(digest)
+}
+
+/// A history that is open for reading. No run waits for a reader, and a reader repairs nothing.
+#[derive(Debug)]
+pub struct HistoryReader(Database);
+
+/// The record of one test under one configuration.
+#[derive(Clone, Debug, PartialEq)]
+pub struct KeptTest {
+    /// The test's stable identity, [`TestCase::id`](flotilla_messages::TestCase::id).
+    pub id: String,
+    /// The part of the test's printed name that distinguishes its runs, such as `default, strict`.
+    pub variation: String,
+    /// The record of the test.
+    pub record: Record,
+}
+
+impl HistoryReader {
+    /// Opens the history in this file; `None` if there is none. An outdated file counts as none: the next run sets it
+    /// aside, and says so.
+    ///
+    /// # Errors
+    /// [`DatabaseError`] if the file cannot be used.
+    pub fn open(path: &Path) -> Result<Option<Self>, DatabaseError> {
+        match Database::open_read_only(path, &SCHEMA) {
+            Err(error @ DatabaseError::Outdated { .. }) => {
+                log::info!("the history is not read: {error}");
+                Ok(None)
+            }
+            opened => Ok(opened?.map(Self)),
+        }
+    }
+
+    /// Returns the names of the configurations, sorted.
+    ///
+    /// # Errors
+    /// [`DatabaseError`] if the file cannot be read.
+    pub fn configurations(&self) -> Result<Vec<String>, DatabaseError> {
+        self.0.read(|connection| {
+            let mut names = connection.prepare("SELECT name FROM configurations ORDER BY name")?;
+            names.query_map([], |row| row.get(0))?.collect()
+        })
+    }
+
+    /// Returns the tests of this configuration that `wanted` accepts, in no particular order.
+    ///
+    /// # Errors
+    /// [`DatabaseError`] if the file cannot be read.
+    pub fn tests(
+        &self,
+        configuration: &str,
+        mut wanted: impl FnMut(&KeptTest) -> bool,
+    ) -> Result<Vec<KeptTest>, DatabaseError> {
+        self.0.read(|connection| {
+            let mut statement = connection.prepare(&format!(
+                "SELECT results.*, tests.id, tests.variation FROM results JOIN tests ON tests.key = results.test
+                 WHERE {IN_CONFIGURATION}"
+            ))?;
+            let mut rows = statement.query([configuration])?;
+            let mut tests = Vec::new();
+            while let Some(row) = rows.next()? {
+                let test = KeptTest {
+                    record: read_record(row)?,
+                    id: row.get(RESULT_COLUMNS)?,
+                    variation: row.get(RESULT_COLUMNS + 1)?,
+                };
+                if wanted(&test) {
+                    tests.push(test);
+                }
+            }
+            Ok(tests)
+        })
+    }
+
+    /// Returns the stable identities of the tests that a run in this configuration ended too early for, and that have not
+    /// run since.
+    ///
+    /// # Errors
+    /// [`DatabaseError`] if the file cannot be read.
+    pub fn unrun(&self, configuration: &str) -> Result<Vec<String>, DatabaseError> {
+        self.0.read(|connection| {
+            let sql = format!("SELECT tests.id FROM unrun JOIN tests ON tests.key = unrun.test WHERE {IN_CONFIGURATION}");
+            let mut ids = connection.prepare(&sql)?;
+            ids.query_map([configuration], |row| row.get(0))?.collect()
+        })
+    }
+}
+
+/// Reads a record from a row that begins with all columns of `results`.
+fn read_record(row: &Row<'_>) -> rusqlite::Result<Record> {
+    let time = |column| {
+        row.get::<_, i64>(column)
+            .map(|time| u64::try_from(time).unwrap_or_default())
+    };
+    let digest = |column| row.get(column).map(i64::cast_unsigned);
+    let previous = match (row.get(6)?, row.get(7)?) {
+        (Some(StoredOutcome(outcome)), Some(as_expected)) => Some(Verdict {
+            outcome,
+            as_expected,
+        }),
+        _ => None,
+    };
+    Ok(Record {
+        mean: Mean::from_stored(row.get(2)?, row.get(3)?),
+        last: Verdict {
+            outcome: row.get::<_, StoredOutcome>(4)?.0,
+            as_expected: row.get(5)?,
+        },
+        previous,
+        runs: row.get(8)?,
+        unexpected: row.get(9)?,
+        changes: row.get(10)?,
+        last_run: time(11)?,
+        last_change: time(12)?,
+        changed_from: row
+            .get::<_, Option<StoredOutcome>>(13)?
+            .map(|stored| stored.0),
+        flaky: row.get(14)?,
+        last_flaky: time(15)?,
+        flaky_last: row.get(16)?,
+        build: digest(17)?,
+        unexplained: row.get(18)?,
+        content: digest(19)?,
+    })
+}
+
+/// An outcome, as it is read from a column.
+struct StoredOutcome(Outcome);
+
+impl FromSql for StoredOutcome {
+    fn column_result(value: ValueRef<'_>) -> FromSqlResult<Self> {
+        let text = value.as_str()?;
+        let all = [
+            Outcome::Pass,
+            Outcome::Fail,
+            Outcome::Crash,
+            Outcome::Timeout,
+        ];
+        let outcome = all.into_iter().find(|outcome| outcome.as_str() == text);
+        outcome
+            .map(Self)
+            .ok_or_else(|| FromSqlError::Other(format!("'{text}' is no outcome").into()))
+    }
+}

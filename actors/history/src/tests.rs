@@ -1,0 +1,596 @@
+//! History files in each state: missing, ours, damaged, locked, outdated, newer, another program's, on a full disk.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::sync::Barrier;
+use std::time::Duration;
+
+use flotilla_messages::{Outcome, Reporter, TestName, Verdict, history_key};
+use rusqlite::Connection;
+use rustix::process::{Uid, geteuid};
+use rustix::thread::set_thread_uid;
+
+use super::*;
+use crate::history_db::HistoryDb;
+use crate::record::NewVerdict;
+
+const CONFIGURATION: &str = "x64.release with d8";
+
+struct Place(tempfile::TempDir);
+
+impl Place {
+    fn new() -> Self {
+        Self(tempfile::tempdir().unwrap())
+    }
+
+    fn path(&self) -> PathBuf {
+        self.0.path().join("deep/er/history.sqlite")
+    }
+
+    fn db(&self) -> HistoryDb {
+        HistoryDb::open_or_create(&self.path(), CONFIGURATION).unwrap()
+    }
+
+    fn names(&self) -> Vec<String> {
+        let name = |entry: fs::DirEntry| entry.file_name().into_string().unwrap();
+        let mut names: Vec<_> = fs::read_dir(self.path().parent().unwrap())
+            .unwrap()
+            .flatten()
+            .map(name)
+            .collect();
+        names.sort();
+        names
+    }
+
+    fn sql(&self, sql: &str) {
+        Connection::open(self.path())
+            .unwrap()
+            .execute_batch(sql)
+            .unwrap();
+    }
+}
+
+fn noted(id: &str, outcome: Outcome, millis: u32) -> NewVerdict {
+    let result = Verdict {
+        outcome,
+        as_expected: outcome == Outcome::Pass,
+    };
+    let variation = "default".into();
+    NewVerdict {
+        id: id.into(),
+        variation,
+        result,
+        millis: Some(millis),
+        flaky: false,
+        content: 0,
+    }
+}
+
+/// Starts the thread of a run. This program is the engine.
+fn start(path: &Path) -> HistoryWriter {
+    let engine = EngineFiles(vec![std::env::current_exe().unwrap()]);
+    HistoryWriter::start(
+        path.to_owned(),
+        CONFIGURATION.into(),
+        PathBuf::new(),
+        engine,
+    )
+    .unwrap()
+}
+
+/// Records `noted` in the history as one run does, from its start to its end.
+fn run(path: &Path, noted: &[NewVerdict]) -> Kept {
+    let writer = start(path);
+    writer.keep_durations();
+    let mut recorder = writer.recorder(TestName::clone);
+    for noted in noted {
+        recorder.event(&finished(noted));
+    }
+    let summary = flotilla_messages::Summary {
+        counts: Default::default(),
+        skipped: 0,
+        not_run: 0,
+        listing_complete: true,
+        stopped: None,
+        elapsed: Duration::ZERO,
+        flaky_fails: false,
+        timeout_fails: false,
+    };
+    let end = flotilla_messages::RunEnd::new(summary);
+    recorder.event(&event(flotilla_messages::EventKind::RunFinished(Box::new(
+        end,
+    ))));
+    writer.end(Duration::from_secs(30))
+}
+
+fn finished(noted: &NewVerdict) -> flotilla_messages::Event {
+    event(flotilla_messages::EventKind::Finished(Box::new(
+        flotilla_messages::TestReport {
+            test: flotilla_messages::CaseId(1),
+            id: noted.id.clone(),
+            outcome: noted.result.outcome,
+            as_expected: noted.result.as_expected,
+            output: noted.millis.map(|millis| flotilla_messages::Output {
+                duration: Duration::from_millis(millis.into()),
+                ..flotilla_messages::Output::default()
+            }),
+            times: Default::default(),
+            ..flotilla_messages::TestReport::for_tests("t")
+        },
+    )))
+}
+
+fn event(kind: flotilla_messages::EventKind) -> flotilla_messages::Event {
+    let at = std::time::SystemTime::UNIX_EPOCH;
+    let elapsed = Duration::ZERO;
+    flotilla_messages::Event {
+        at,
+        elapsed,
+        stats: Default::default(),
+        kind,
+    }
+}
+
+fn expected(path: &Path, id: &str) -> Option<Duration> {
+    let writer = start(path);
+    let known = writer.known();
+    assert!(known.wait(Duration::from_secs(30)));
+    known.expected(history_key(id))
+}
+
+#[test]
+fn what_a_run_came_to_is_known_to_the_next() {
+    let place = Place::new();
+    let path = place.path();
+    let first = run(
+        &path,
+        &[noted("a", Outcome::Pass, 100), noted("b", Outcome::Fail, 7)],
+    );
+    assert_eq!(first.notices, Vec::<String>::new());
+    assert_eq!(first.durations.len(), 2);
+    let second = run(&path, &[noted("a", Outcome::Crash, 300)]);
+    assert_eq!(second.notices, Vec::<String>::new());
+    assert_eq!(expected(&path, "a"), Some(Duration::from_millis(200)));
+    assert_eq!(expected(&path, "c"), None);
+    let a = place.db().record("a").unwrap().unwrap();
+    assert_eq!(
+        (a.last.outcome, a.previous.map(|p| p.outcome)),
+        (Outcome::Crash, Some(Outcome::Pass))
+    );
+    assert_eq!((a.runs, a.unexpected, a.changes), (2, 1, 1));
+    assert!(a.last_run > 1_700_000_000 && a.last_change == a.last_run);
+    // Another configuration has no record of the test.
+    let other = HistoryDb::open(&path, "x64.debug with d8")
+        .unwrap()
+        .unwrap();
+    assert_eq!(
+        (
+            other.means(&|| true).unwrap().len(),
+            other.record("a").unwrap()
+        ),
+        (0, None)
+    );
+}
+
+#[test]
+fn reading_ends_when_nobody_is_waiting() {
+    let place = Place::new();
+    let many: Vec<_> = (0..5000)
+        .map(|number| noted(&number.to_string(), Outcome::Pass, 1))
+        .collect();
+    place.db().write(&many, 1).unwrap();
+    assert_eq!(place.db().means(&|| false).unwrap().len(), 1024);
+    assert_eq!(place.db().means(&|| true).unwrap().len(), 5000);
+}
+
+#[test]
+fn a_run_of_no_tests_makes_no_file() {
+    let place = Place::new();
+    assert_eq!(run(&place.path(), &[]).notices, Vec::<String>::new());
+    assert!(!place.path().exists());
+}
+
+/// lit #59265: concurrent runs corrupted .lit_test_times.txt.
+#[test]
+fn two_writers_at_once_lose_nothing() {
+    const EACH: u32 = 40;
+    let place = Place::new();
+    let path = place.path();
+    let barrier = Barrier::new(2);
+    std::thread::scope(|scope| {
+        for writer in 0..2 {
+            let path = &path;
+            let barrier = &barrier;
+            scope.spawn(move || {
+                // Either both threads create the file, or one of them does.
+                barrier.wait();
+                for round in 0..EACH {
+                    let own = format!("{writer}/{round}");
+                    let noted = [
+                        noted("both", Outcome::Pass, 10),
+                        noted(&own, Outcome::Pass, 1),
+                    ];
+                    // Each thread may find the file locked by the other one. It tries again, as a run does.
+                    loop {
+                        let db = HistoryDb::open_or_create(path, CONFIGURATION);
+                        match db.and_then(|mut db| db.write(&noted, 1)) {
+                            Ok(()) => break,
+                            Err(error) => assert!(error.is_locked(), "{error}"),
+                        }
+                    }
+                }
+            });
+        }
+    });
+    let db = place.db();
+    assert_eq!(db.record("both").unwrap().unwrap().runs, 2 * EACH);
+    assert_eq!(db.means(&|| true).unwrap().len(), 1 + 2 * EACH as usize);
+}
+
+#[test]
+fn a_damaged_file_is_set_aside_and_the_next_one_is_written() {
+    let place = Place::new();
+    let path = place.path();
+    fs::create_dir_all(path.parent().unwrap()).unwrap();
+    for round in 1..=2 {
+        // The write-ahead log would restore the file.
+        let _ = fs::remove_file(path.with_file_name("history.sqlite-wal"));
+        fs::write(
+            &path,
+            "no database at all, but long enough to be looked at as if it were one".repeat(99),
+        )
+        .unwrap();
+        let kept = run(&path, &[noted("a", Outcome::Pass, 100)]);
+        assert_eq!(kept.notices.len(), 1, "{:?}", kept.notices);
+        let said = &kept.notices[0];
+        assert!(
+            said.contains("starting a new history: ") && said.contains("is damaged"),
+            "{said}"
+        );
+        assert!(
+            said.ends_with(&format!(
+                "the old file is now history.sqlite.damaged-{round}"
+            )),
+            "{said}"
+        );
+        assert_eq!(expected(&path, "a"), Some(Duration::from_millis(100)));
+    }
+    let names = place.names();
+    assert!(
+        names.contains(&"history.sqlite.damaged-2".to_owned()),
+        "{names:?}"
+    );
+}
+
+#[test]
+fn damage_within_a_file_is_found_when_it_is_read_or_written() {
+    let place = Place::new();
+    let path = place.path();
+    let many: Vec<_> = (0..3000)
+        .map(|number| noted(&format!("a/{number}"), Outcome::Pass, 100))
+        .collect();
+    assert_eq!(run(&path, &many).notices, Vec::<String>::new());
+    place.sql("PRAGMA wal_checkpoint(TRUNCATE)");
+    let mut bytes = fs::read(&path).unwrap();
+    let length = bytes.len();
+    // Everything after the first pages.
+    bytes[16_384..length].fill(0xa5);
+    fs::write(&path, bytes).unwrap();
+    let kept = run(&path, &many[..10]);
+    assert_eq!(kept.notices.len(), 1, "{:?}", kept.notices);
+    assert!(
+        kept.notices[0].contains("history.sqlite.damaged-1"),
+        "{:?}",
+        kept.notices
+    );
+    assert_eq!(place.db().means(&|| true).unwrap().len(), 10);
+}
+
+#[test]
+fn a_good_file_is_not_renamed_by_a_process_that_saw_the_damaged_one() {
+    let place = Place::new();
+    place
+        .db()
+        .write(&[noted("a", Outcome::Pass, 1)], 1)
+        .unwrap();
+    assert_eq!(HistoryDb::set_aside(&place.path()).unwrap(), None);
+    assert!(place.db().record("a").unwrap().is_some());
+}
+
+#[test]
+fn a_newer_format_and_another_programs_file_are_left_alone() {
+    for (sql, said) in [
+        ("PRAGMA user_version = 2", "newer version"),
+        ("PRAGMA application_id = 7", "belongs to another program"),
+    ] {
+        let place = Place::new();
+        place
+            .db()
+            .write(&[noted("a", Outcome::Pass, 1)], 1)
+            .unwrap();
+        place.sql(sql);
+        place.sql("PRAGMA wal_checkpoint(TRUNCATE)");
+        let before = fs::read(place.path()).unwrap();
+        let kept = run(&place.path(), &[noted("a", Outcome::Pass, 100)]);
+        assert_eq!(kept.notices.len(), 1, "{:?}", kept.notices);
+        assert!(kept.notices[0].contains(said), "{:?}", kept.notices);
+        assert_eq!(fs::read(place.path()).unwrap(), before, "{said}");
+        assert!(!place.names().iter().any(|name| name.contains("damaged")));
+    }
+}
+
+#[test]
+fn a_locked_file_is_read_and_unsaved_results_are_reported() {
+    let place = Place::new();
+    let path = place.path();
+    place
+        .db()
+        .write(&[noted("a", Outcome::Pass, 100)], 1)
+        .unwrap();
+    let holder = Connection::open(&path).unwrap();
+    holder.execute_batch("BEGIN IMMEDIATE").unwrap();
+    assert_eq!(expected(&path, "a"), Some(Duration::from_millis(100)));
+    let kept = run(&path, &[noted("a", Outcome::Pass, 300)]);
+    assert_eq!(kept.notices.len(), 1, "{:?}", kept.notices);
+    assert!(
+        kept.notices[0].contains("another process has locked"),
+        "{:?}",
+        kept.notices
+    );
+    assert_eq!(kept.durations.len(), 1, "the daemon is told all the same");
+    holder.execute_batch("ROLLBACK").unwrap();
+    assert_eq!(
+        run(&path, &[noted("a", Outcome::Pass, 300)]).notices,
+        Vec::<String>::new()
+    );
+    assert_eq!(expected(&path, "a"), Some(Duration::from_millis(200)));
+}
+
+#[test]
+fn a_full_disk_loses_the_last_results_and_nothing_else() {
+    let place = Place::new();
+    let mut db = place.db();
+    db.write(&[noted("a", Outcome::Pass, 100)], 1).unwrap();
+    db.fill_disk();
+    let many: Vec<_> = (0..5000)
+        .map(|number| noted(&format!("a/{number}"), Outcome::Pass, 100))
+        .collect();
+    let error = db.write(&many, 2).unwrap_err();
+    assert!(
+        !error.is_useless() && !error.is_locked() && error.to_string().contains("full"),
+        "{error}"
+    );
+    assert_eq!(place.db().means(&|| true).unwrap().len(), 1);
+}
+
+#[test]
+fn a_directory_that_cannot_be_created_is_reported_once() {
+    let place = Place::new();
+    let file = place.0.path().join("file");
+    fs::write(&file, "").unwrap();
+    let kept = run(
+        &file.join("history.sqlite"),
+        &[noted("a", Outcome::Pass, 100)],
+    );
+    assert_eq!(kept.notices.len(), 1, "{:?}", kept.notices);
+}
+
+#[test]
+fn a_file_that_is_locked_for_too_long_costs_bounded_memory() {
+    let place = Place::new();
+    place.db();
+    let holder = Connection::open(place.path()).unwrap();
+    holder.execute_batch("BEGIN IMMEDIATE").unwrap();
+    let many: Vec<_> = (0..110_000)
+        .map(|number| noted(&number.to_string(), Outcome::Pass, 1))
+        .collect();
+    let kept = run(&place.path(), &many);
+    let lost = "10000 results were not saved in the history: its file was locked for too long";
+    assert!(
+        kept.notices.iter().any(|notice| notice == lost),
+        "{:?}",
+        kept.notices
+    );
+    assert_eq!(kept.durations.len(), many.len());
+}
+
+/// What an interrupted run did not get to was forgotten, so that nothing was left to rerun.
+#[test]
+fn tests_that_a_run_ended_too_early_for_are_kept_until_they_run() {
+    let place = Place::new();
+    let unrun = || {
+        let mut ids = HistoryReader::open(&place.path())
+            .unwrap()
+            .unwrap()
+            .unrun(CONFIGURATION)
+            .unwrap();
+        ids.sort();
+        ids
+    };
+    let test = |id: &str| UnrunTest {
+        id: id.into(),
+        variation: "default".into(),
+    };
+    place
+        .db()
+        .write(&[noted("a", Outcome::Pass, 1)], 1)
+        .unwrap();
+    assert_eq!(unrun(), Vec::<String>::new());
+    place.db().write_unrun(&[test("a"), test("b")], 2).unwrap();
+    assert_eq!(unrun(), ["a", "b"]);
+    place
+        .db()
+        .write(&[noted("b", Outcome::Fail, 1)], 3)
+        .unwrap();
+    assert_eq!(unrun(), ["a"]);
+    let days = 24 * 60 * 60;
+    (1..=91).for_each(|day| assert!(place.db().prune(day * days).unwrap()));
+    assert_eq!(unrun(), Vec::<String>::new(), "old ones are forgotten");
+}
+
+/// Before the first release, the versions went from 1 to 4. Such a file of version 1 must not pass for a current one.
+#[test]
+fn a_file_from_before_the_first_release_is_not_read_and_is_set_aside() {
+    for version in [1, 4] {
+        let place = Place::new();
+        place
+            .db()
+            .write(&[noted("a", Outcome::Fail, 100)], 50)
+            .unwrap();
+        place.sql(&format!(
+            "PRAGMA application_id = 0x464c6869; PRAGMA user_version = {version}"
+        ));
+        assert!(HistoryReader::open(&place.path()).unwrap().is_none());
+        let kept = run(&place.path(), &[noted("a", Outcome::Pass, 300)]);
+        let notice = format!(
+            "starting a new history: {} has the format of an earlier build; the old file is now history.sqlite.old-1",
+            place.path().display()
+        );
+        assert_eq!(kept.notices, [notice]);
+        let record = place.db().record("a").unwrap().unwrap();
+        assert_eq!((record.runs, record.previous), (1, None));
+        assert_ne!(record.build, 0);
+    }
+}
+
+#[test]
+fn what_is_kept_can_be_looked_at_while_a_run_writes() {
+    let place = Place::new();
+    assert!(HistoryReader::open(&place.path()).unwrap().is_none());
+    let flaky = NewVerdict {
+        flaky: true,
+        ..noted("b", Outcome::Pass, 5)
+    };
+    place
+        .db()
+        .write(&[noted("a", Outcome::Fail, 100), flaky], 7)
+        .unwrap();
+    let writer = Connection::open(place.path()).unwrap();
+    writer
+        .execute_batch("BEGIN IMMEDIATE; DELETE FROM results")
+        .unwrap();
+    let past = HistoryReader::open(&place.path()).unwrap().unwrap();
+    assert_eq!(past.configurations().unwrap(), [CONFIGURATION]);
+    let mut failed = past
+        .tests(CONFIGURATION, |test| test.record.failed_last())
+        .unwrap();
+    failed.sort_by(|one, other| one.id.cmp(&other.id));
+    assert_eq!(
+        failed
+            .iter()
+            .map(|kept| kept.id.as_str())
+            .collect::<Vec<_>>(),
+        ["a", "b"]
+    );
+    assert_eq!(failed[1].record, place.db().record("b").unwrap().unwrap());
+    assert!(past.tests("another", |_| true).unwrap().is_empty());
+    writer.execute_batch("COMMIT").unwrap();
+    assert!(past.tests(CONFIGURATION, |_| true).unwrap().is_empty());
+}
+
+/// Regression: SQLite wants to create a file beside the history.
+#[test]
+fn a_history_is_read_where_nothing_may_be_written() {
+    let place = Place::new();
+    place
+        .db()
+        .write(&[noted("a", Outcome::Fail, 100)], 7)
+        .unwrap();
+    let allow = |file, directory| {
+        let set = |path: &Path, mode| {
+            fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap()
+        };
+        set(&place.path(), file);
+        place
+            .path()
+            .ancestors()
+            .skip(1)
+            .take(3)
+            .for_each(|path| set(path, directory));
+    };
+    let reader = || {
+        // Root may write anywhere. This changes only the thread's user.
+        if geteuid().is_root() {
+            set_thread_uid(Uid::from_raw(65534)).unwrap();
+        }
+        assert!(fs::File::create(place.path().with_extension("new")).is_err());
+        HistoryReader::open(&place.path())
+            .unwrap()
+            .unwrap()
+            .tests(CONFIGURATION, |_| true)
+            .unwrap()
+            .len()
+    };
+    // At first with the -wal file of an earlier run, then without.
+    for _ in 0..2 {
+        allow(0o444, 0o555);
+        assert_eq!(
+            std::thread::scope(|scope| scope.spawn(reader).join().unwrap()),
+            1
+        );
+        allow(0o644, 0o755);
+        place.sql("PRAGMA wal_checkpoint(TRUNCATE)");
+    }
+    assert_eq!(place.names(), ["history.sqlite"]);
+}
+
+#[test]
+fn a_clock_that_jumps_makes_the_history_forget_nothing() {
+    const DAY: u64 = 24 * 60 * 60;
+    let place = Place::new();
+    let mut db = place.db();
+    (800..1000).for_each(|day| assert!(db.prune(day * DAY).unwrap()));
+    db.write(&[noted("a", Outcome::Fail, 1)], 1000 * DAY)
+        .unwrap();
+    for day in [1400, 1401, 5000, 1, 1001] {
+        assert!(db.prune(day * DAY).unwrap());
+    }
+    assert!(db.record("a").unwrap().is_some());
+}
+
+#[test]
+fn tests_that_have_not_run_for_ninety_days_are_forgotten() {
+    const DAY: u64 = 24 * 60 * 60;
+    let place = Place::new();
+    let mut db = place.db();
+    db.write(&[noted("old", Outcome::Pass, 1)], 1000 * DAY)
+        .unwrap();
+    db.write(&[noted("new", Outcome::Pass, 1)], 1050 * DAY)
+        .unwrap();
+    let mut other = HistoryDb::open(&place.path(), "another").unwrap().unwrap();
+    other
+        .write(&[noted("old", Outcome::Pass, 1)], 1000 * DAY)
+        .unwrap();
+    let names = || {
+        HistoryReader::open(&place.path())
+            .unwrap()
+            .unwrap()
+            .configurations()
+            .unwrap()
+    };
+    (1000..=1090).for_each(|day| assert!(db.prune(day * DAY).unwrap()));
+    assert!(db.record("old").unwrap().is_some() && names().len() == 2);
+    assert!(!db.prune(1091 * DAY - 1).unwrap(), "once a day is enough");
+    assert!(db.prune(1091 * DAY).unwrap());
+    assert_eq!(
+        (db.record("old").unwrap(), names()),
+        (None, vec![CONFIGURATION.to_owned()])
+    );
+    let past = HistoryReader::open(&place.path()).unwrap().unwrap();
+    let left = past.tests(CONFIGURATION, |_| true).unwrap();
+    assert_eq!(
+        left.iter().map(|kept| kept.id.as_str()).collect::<Vec<_>>(),
+        ["new"]
+    );
+    // New results are stored under their configuration.
+    db.write(&[noted("old", Outcome::Fail, 1)], 1092 * DAY)
+        .unwrap();
+    other
+        .write(&[noted("old", Outcome::Fail, 1)], 1092 * DAY)
+        .unwrap();
+    assert_eq!(
+        (db.record("old").unwrap().unwrap().runs, names().len()),
+        (1, 2)
+    );
+}

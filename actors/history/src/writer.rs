@@ -1,0 +1,477 @@
+//! The thread of a run that reads and writes its history, and the reporter that feeds it.
+
+use std::cell::Cell;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::time::{Duration, Instant};
+
+use flotilla_messages::port::local::TestDuration;
+use flotilla_messages::{
+    Event, EventKind, Outcome, Reporter, RunEnd, RunStatus, TestContent, TestName, Warmth,
+    history_key,
+};
+use flotilla_os::unix_seconds;
+
+use crate::database::DatabaseError;
+use crate::digests::{EngineFiles, TestDigests};
+use crate::estimates::{DurationEstimates, Means};
+use crate::history_db::HistoryDb;
+use crate::record::{NewVerdict, UnrunTest};
+
+/// Verdicts are handed to the thread when there are this many ...
+const BATCH: usize = 1024;
+/// ... or when the first of them has waited this long.
+const WAIT: Duration = Duration::from_secs(3);
+/// Maximum wait for the history thread's messages if no test ran.
+const NOTHING_NOTED: Duration = Duration::from_millis(10);
+/// Maximum number of verdicts that wait for a locked file; further ones are lost.
+const MAX_WAITING: usize = 100_000;
+/// Maximum number of durations kept for the daemon.
+const MAX_DURATIONS: usize = 1_000_000;
+
+/// A verdict, and the content of its test; `None` if it is unknown.
+type Noted = (NewVerdict, Option<TestContent>);
+
+/// Lists the tests that a run ended too early for. It runs on the history thread, since it may have to find them first.
+type ListUnrun = Box<dyn FnOnce() -> Vec<UnrunTest> + Send>;
+
+/// Returns how to list the tests that a run ended too early for, if there are any.
+type FindUnrun = dyn Fn(&RunEnd) -> Option<ListUnrun>;
+
+enum WriterRequest {
+    Note(Vec<Noted>),
+    /// The run ended too early for these tests.
+    NoteUnrun(ListUnrun),
+    /// Keep durations for the daemon.
+    KeepDurations,
+    End,
+}
+
+/// The results of a run's history thread.
+#[derive(Debug, Default)]
+pub struct Kept {
+    /// Notices for the user: at most one line about reading, one about writing.
+    pub notices: Vec<String>,
+    /// The durations of this run's tests, each from the test's last attempt.
+    pub durations: Vec<TestDuration>,
+}
+
+/// The handle of a run's history thread.
+#[derive(Debug)]
+pub struct HistoryWriter {
+    known: DurationEstimates,
+    requests: Sender<WriterRequest>,
+    kept: Receiver<Kept>,
+    /// True if any verdict was recorded, so that the file must be written.
+    noted: Rc<Cell<bool>>,
+}
+
+impl HistoryWriter {
+    /// Starts a thread that reads the history of `configuration` in the file `path`. `root` is the root of the tests, and
+    /// `engine` has the files of the engine; none if they are not known.
+    ///
+    /// # Errors
+    /// The system cannot start a thread.
+    pub fn start(
+        path: PathBuf,
+        configuration: String,
+        root: PathBuf,
+        engine: EngineFiles,
+    ) -> io::Result<Self> {
+        let known = DurationEstimates::default();
+        let (requests, incoming) = channel();
+        let (sender, kept) = channel();
+        let for_thread = known.clone();
+        // Before the first test can change anything.
+        let thread = HistoryThread::new(path, configuration, root, engine);
+        let thread_body = move || thread.run(&for_thread, &incoming, &sender);
+        std::thread::Builder::new()
+            .name("history".into())
+            .spawn(thread_body)?;
+        Ok(Self {
+            known,
+            requests,
+            kept,
+            noted: Rc::default(),
+        })
+    }
+
+    /// Returns the known durations of the tests; more arrive while the history is being read.
+    pub fn known(&self) -> DurationEstimates {
+        self.known.clone()
+    }
+
+    /// Makes the thread keep durations for the daemon from now on, 16 bytes per test.
+    pub fn keep_durations(&self) {
+        let _ = self.requests.send(WriterRequest::KeepDurations);
+    }
+
+    /// Returns the reporter that records the verdicts of tests. `shared_name` returns the name that all runs of a test
+    /// share.
+    pub fn recorder(&self, shared_name: impl Fn(&TestName) -> TestName + 'static) -> Recorder {
+        Recorder {
+            shared_name: Box::new(shared_name),
+            requests: self.requests.clone(),
+            known: self.known.clone(),
+            any: Rc::clone(&self.noted),
+            noted: Vec::new(),
+            unrun: Box::new(|_| None),
+            since: None,
+            all: 0,
+            rewrites_expected: false,
+        }
+    }
+
+    /// Waits at most `patience` until all recorded verdicts are written. After that time the thread keeps writing for as
+    /// long as the process lives.
+    pub fn end(self, patience: Duration) -> Kept {
+        // Nobody needs durations after the run.
+        self.known.stop_reading();
+        // This fails only if the thread has died; then there is nothing to wait for.
+        let _ = self.requests.send(WriterRequest::End);
+        if !self.noted.get() {
+            return self.kept.recv_timeout(NOTHING_NOTED).unwrap_or_default();
+        }
+        match self.kept.recv_timeout(patience) {
+            Ok(kept) => {
+                // The results are saved by now. Nothing more is sent: this waits for the checkpoint, which ends the thread.
+                let _ = self.kept.recv_timeout(patience);
+                kept
+            }
+            Err(error) => {
+                let why = match error {
+                    RecvTimeoutError::Timeout => "writing the file takes too long",
+                    RecvTimeoutError::Disconnected => "internal error: its thread has died",
+                };
+                Kept {
+                    notices: vec![format!("results are not saved in the history: {why}")],
+                    durations: Vec::new(),
+                }
+            }
+        }
+    }
+}
+
+/// A reporter that records the verdicts of tests and hands them to the history thread in batches. It never blocks.
+pub struct Recorder {
+    shared_name: Box<dyn Fn(&TestName) -> TestName>,
+    requests: Sender<WriterRequest>,
+    known: DurationEstimates,
+    any: Rc<Cell<bool>>,
+    noted: Vec<Noted>,
+    unrun: Box<FindUnrun>,
+    /// When the first verdict of the batch was recorded, since the run's start.
+    since: Option<Duration>,
+    all: u64,
+    rewrites_expected: bool,
+}
+
+impl Recorder {
+    /// Makes it record the tests that the run ends too early for as well. `unrun` returns how to list them, if there are
+    /// any; the list is made on the history thread.
+    #[must_use]
+    pub fn with_unrun(mut self, unrun: impl Fn(&RunEnd) -> Option<ListUnrun> + 'static) -> Self {
+        self.unrun = Box::new(unrun);
+        self
+    }
+
+    /// Sets whether the run rewrites expected files. The content of tests with such a file is then recorded as unknown:
+    /// the history thread may read the file when it is no longer the one that the test was judged by.
+    #[must_use]
+    pub fn rewriting_expected(self, rewrites_expected: bool) -> Self {
+        Self {
+            rewrites_expected,
+            ..self
+        }
+    }
+
+    fn flush(&mut self) {
+        self.since = None;
+        if !self.noted.is_empty() {
+            // This fails only if the thread has died; `HistoryWriter::end` reports that.
+            let _ = self
+                .requests
+                .send(WriterRequest::Note(std::mem::take(&mut self.noted)));
+        }
+    }
+}
+
+impl Reporter for Recorder {
+    fn event(&mut self, event: &Event) {
+        match &event.kind {
+            // It tested nothing, so its earlier outcome still holds.
+            EventKind::Finished(report) if report.outcome == Outcome::Skip => {}
+            // It may still fail in a process of its own, where it also takes longer.
+            EventKind::Finished(report) if report.has_warmth(Warmth::Warm) => {}
+            EventKind::Finished(report) => {
+                self.all += 1;
+                self.any.set(true);
+                let verdict =
+                    NewVerdict::from_report(report, (self.shared_name)(&report.name).variation());
+                let case = report
+                    .case
+                    .as_ref()
+                    .filter(|case| !(self.rewrites_expected && case.expected_file.is_some()));
+                self.noted.push((verdict, case.map(TestContent::new)));
+                let since = *self.since.get_or_insert(event.elapsed);
+                if self.noted.len() >= BATCH
+                    || (self.all.is_multiple_of(64) && event.elapsed.saturating_sub(since) >= WAIT)
+                {
+                    self.flush();
+                }
+            }
+            EventKind::RunFinished(end) => {
+                self.known.stop_reading();
+                self.flush();
+                if let Some(list) = (self.unrun)(end) {
+                    self.any.set(true);
+                    let _ = self.requests.send(WriterRequest::NoteUnrun(list));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn wants_ticks(&self) -> bool {
+        true
+    }
+
+    fn tick(&mut self, status: &RunStatus) {
+        if self
+            .since
+            .is_some_and(|since| status.elapsed.saturating_sub(since) >= WAIT)
+        {
+            self.flush();
+        }
+    }
+}
+
+/// The state of the history thread.
+struct HistoryThread {
+    path: PathBuf,
+    configuration: String,
+    engine: EngineFiles,
+    /// The engine's stamp when the run began.
+    stamp: u64,
+    digests: TestDigests,
+    keep_durations: bool,
+    db: Option<HistoryDb>,
+    waiting: Vec<NewVerdict>,
+    /// The tests that the run ended too early for.
+    unrun: Vec<UnrunTest>,
+    /// Number of verdicts that did not fit in `waiting`.
+    lost: u64,
+    /// When the file was last found locked.
+    locked: Option<Instant>,
+    /// True if nothing more will be written.
+    given_up: bool,
+    kept: Kept,
+}
+
+impl HistoryThread {
+    fn new(path: PathBuf, configuration: String, root: PathBuf, engine: EngineFiles) -> Self {
+        Self {
+            path,
+            configuration,
+            stamp: engine.stamp(),
+            engine,
+            digests: TestDigests::new(root),
+            keep_durations: false,
+            db: None,
+            waiting: Vec::new(),
+            unrun: Vec::new(),
+            lost: 0,
+            locked: None,
+            given_up: false,
+            kept: Kept::default(),
+        }
+    }
+
+    fn run(
+        mut self,
+        known: &DurationEstimates,
+        requests: &Receiver<WriterRequest>,
+        done: &Sender<Kept>,
+    ) {
+        let means = self.read(known);
+        known.set_own(Means::new(means));
+        loop {
+            match requests.recv() {
+                Ok(WriterRequest::Note(noted)) => self.note(noted),
+                Ok(WriterRequest::NoteUnrun(list)) => self.unrun.extend(list()),
+                Ok(WriterRequest::KeepDurations) => self.keep_durations = true,
+                Ok(WriterRequest::End) | Err(_) => break,
+            }
+        }
+        if let Err(error) = self.write().and_then(|()| self.write_unrun()) {
+            self.add_notice(format!("results are not saved in the history: {error}"));
+        }
+        self.prune();
+        if self.lost > 0 {
+            let lost = self.lost;
+            self.add_notice(format!(
+                "{lost} results were not saved in the history: its file was locked for too long"
+            ));
+        }
+        // The run may have stopped waiting.
+        let _ = done.send(self.kept);
+        if let Some(Err(error)) = self.db.map(HistoryDb::checkpoint) {
+            log::info!("the history has no checkpoint: {error}");
+        }
+    }
+
+    /// Reads the durations of earlier runs. If that fails, the run continues as if there were none.
+    fn read(&mut self, known: &DurationEstimates) -> Vec<(u64, f32)> {
+        match self.try_read(known) {
+            Err(error) if error.is_useless() => {
+                self.set_aside(&error);
+                Vec::new()
+            }
+            Err(error) => {
+                // A locked file may become writable later. A newer file, or another program's, does not.
+                self.given_up = !error.is_locked();
+                self.add_notice(format!("the history is not used: {error}"));
+                Vec::new()
+            }
+            Ok(means) => means,
+        }
+    }
+
+    fn try_read(&mut self, known: &DurationEstimates) -> Result<Vec<(u64, f32)>, DatabaseError> {
+        self.db = HistoryDb::open(&self.path, &self.configuration)?;
+        self.db
+            .as_ref()
+            .map_or(Ok(Vec::new()), |db| db.means(&|| !known.reading_stopped()))
+    }
+
+    /// Renames a damaged or outdated file; the next write creates a new one.
+    fn set_aside(&mut self, error: &DatabaseError) {
+        self.db = None;
+        match HistoryDb::set_aside(&self.path) {
+            Ok(Some(aside)) => {
+                let name = aside.file_name().unwrap_or_default().display();
+                self.add_notice(format!(
+                    "starting a new history: {error}; the old file is now {name}"
+                ));
+            }
+            // Another runner has renamed it already.
+            Ok(None) => {}
+            Err(stays) => {
+                self.given_up = true;
+                self.add_notice(format!(
+                    "the history is not used: {error}; cannot rename the file: {stays}"
+                ));
+            }
+        }
+    }
+
+    fn note(&mut self, noted: Vec<Noted>) {
+        let digests = &mut self.digests;
+        digests.forget();
+        let noted: Vec<NewVerdict> = noted
+            .into_iter()
+            .map(|(noted, content)| NewVerdict {
+                content: content.map_or(0, |one| digests.digest(&one)),
+                ..noted
+            })
+            .collect();
+        if self.keep_durations {
+            let durations = noted.iter().filter_map(|noted| {
+                Some(TestDuration {
+                    test: history_key(&noted.id),
+                    millis: noted.millis?,
+                })
+            });
+            let room = MAX_DURATIONS.saturating_sub(self.kept.durations.len());
+            self.kept.durations.extend(durations.take(room));
+        }
+        if self.given_up {
+            return;
+        }
+        let room = MAX_WAITING.saturating_sub(self.waiting.len());
+        self.lost += noted.len().saturating_sub(room) as u64;
+        self.waiting.extend(noted.into_iter().take(room));
+        // Not for each batch: finding out that the file is locked takes a while.
+        if self.locked.is_some_and(|since| since.elapsed() < WAIT) {
+            return;
+        }
+        match self.write() {
+            Ok(()) => self.locked = None,
+            Err(error) if error.is_locked() => self.locked = Some(Instant::now()),
+            Err(error) => {
+                self.given_up = true;
+                self.add_notice(format!("results are not saved in the history: {error}"));
+            }
+        }
+    }
+
+    /// Writes the waiting verdicts. If the file is damaged, it is set aside once and a new one is written.
+    fn write(&mut self) -> Result<(), DatabaseError> {
+        if self.waiting.is_empty() || self.given_up {
+            return Ok(());
+        }
+        match self.try_write() {
+            Err(error) if error.is_useless() => {
+                self.set_aside(&error);
+                if self.given_up {
+                    Ok(())
+                } else {
+                    self.try_write()
+                }
+            }
+            written => written,
+        }
+    }
+
+    /// Writes which tests did not run, after all verdicts.
+    fn write_unrun(&mut self) -> Result<(), DatabaseError> {
+        if self.unrun.is_empty() || self.given_up {
+            return Ok(());
+        }
+        let db = opened(&mut self.db, &self.path, &self.configuration)?;
+        db.write_unrun(&self.unrun, unix_seconds())
+    }
+
+    fn try_write(&mut self) -> Result<(), DatabaseError> {
+        let db = opened(&mut self.db, &self.path, &self.configuration)?;
+        if self.engine.stamp() != self.stamp {
+            // It is unknown which build the verdicts are from.
+            self.engine = EngineFiles::default();
+        }
+        db.set_engine(&self.engine)?;
+        db.write(&self.waiting, unix_seconds())?;
+        self.waiting.clear();
+        Ok(())
+    }
+
+    /// Removes old tests. An error is only logged: pruning can wait for another run, and a lasting problem is reported
+    /// when something has to be written.
+    fn prune(&mut self) {
+        if self.given_up || self.locked.is_some() {
+            return;
+        }
+        if let Some(db) = &mut self.db
+            && let Err(error) = db.prune(unix_seconds())
+        {
+            log::info!("old results were not removed from the history: {error}");
+        }
+    }
+
+    fn add_notice(&mut self, notice: String) {
+        self.kept.notices.push(notice);
+    }
+}
+
+/// Returns the open history, and creates it if there is none.
+fn opened<'a>(
+    db: &'a mut Option<HistoryDb>,
+    path: &Path,
+    configuration: &str,
+) -> Result<&'a mut HistoryDb, DatabaseError> {
+    match db {
+        Some(db) => Ok(db),
+        None => Ok(db.insert(HistoryDb::open_or_create(path, configuration)?)),
+    }
+}

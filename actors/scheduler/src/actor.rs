@@ -1,0 +1,331 @@
+//! The actor around the scheduler's core.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, MessageResult, Recipient};
+use flotilla_execution::executor::{ExecutorEvent, ExecutorId, Order};
+use flotilla_messages::{Cases, EventKind, Place, StopReason};
+use flotilla_runtime::DeathWatch;
+
+use crate::RunEvent;
+use crate::aggregator::AggregatorMsg;
+use crate::core::{Candidates, CaseRead, Effect, Input, SchedulerCore};
+use crate::lister::{self, CaseReader, Listing, ListingDemand};
+use crate::options::SchedulerOptions;
+
+/// The interval of [`Input::Tick`]: how often the core looks for late tests.
+const TICK: Duration = Duration::from_millis(100);
+
+/// An executor joins the run. It changes its credit by
+/// [`ExecutorEventKind::Ready`](flotilla_execution::executor::ExecutorEventKind::Ready).
+#[derive(Message)]
+#[rtype(result = "()")]
+pub struct Join {
+    /// The executor's number, never used before in this run.
+    pub executor: ExecutorId,
+    /// Where the executor runs tests.
+    pub place: Place,
+    /// Maximum number of leases that it has at a time: its slots, and the queue ahead of them.
+    pub credit: usize,
+    /// Maximum number of HEAVY tests among these; 0 counts as 1.
+    pub max_heavy: usize,
+    /// The recipient of the executor's orders.
+    pub orders: Recipient<Order>,
+}
+
+/// The speed in earlier runs of an executor that has joined; the estimate of its speed starts from it.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "()")]
+pub struct Rated {
+    /// The executor's number.
+    pub executor: ExecutorId,
+    /// Number of tests that it finished while one slot of this machine finished 1000.
+    pub permille: u32,
+}
+
+/// Requests the speed of each peer that has run enough tests, in the unit of [`Rated`].
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Vec<(ExecutorId, u32)>")]
+pub struct Rates;
+
+/// Requests the number of tests found so far.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "u64")]
+pub struct HowMany;
+
+/// Requests [`SchedulerCore::peers_wanted`].
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Option<usize>")]
+pub struct PeersWanted;
+
+/// Requests [`SchedulerCore::time_left`].
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Option<Duration>")]
+pub struct TimeLeft;
+
+/// Stops the run early.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "()")]
+pub struct Stop {
+    /// Why the run stops; `None` if it is being given up.
+    pub reason: Option<StopReason>,
+    /// True to kill running tests with SIGKILL at once.
+    pub kill: bool,
+}
+
+/// The actor that owns the table of tests and leases them to executors.
+pub struct Scheduler {
+    core: SchedulerCore,
+    executors: BTreeMap<ExecutorId, Recipient<Order>>,
+    aggregator: Recipient<AggregatorMsg>,
+    /// `Some` until the run ends.
+    reader: Option<CaseReader>,
+    demand: Arc<ListingDemand>,
+    /// Empty between inputs; kept to reuse its memory.
+    effects: Vec<Effect>,
+    watch: DeathWatch<RunEvent>,
+    /// The times of the first lease and of the last verdict.
+    span: Option<(Instant, Instant)>,
+}
+
+impl Scheduler {
+    /// Starts a scheduler that reports to `aggregator`, and a thread that finds the tests for it.
+    ///
+    /// # Errors
+    /// The system cannot start another thread.
+    pub fn spawn(
+        options: SchedulerOptions,
+        cases: Arc<dyn Cases>,
+        aggregator: Recipient<AggregatorMsg>,
+        watch: DeathWatch<RunEvent>,
+    ) -> io::Result<Addr<Self>> {
+        let context = Context::<Self>::new();
+        let demand = Arc::new(ListingDemand::default());
+        // The first tests are wanted at once, even if no executor has joined yet.
+        demand.wants_more.store(true, Ordering::Relaxed);
+        lister::start(
+            Arc::clone(&cases),
+            Arc::clone(&demand),
+            context.address().recipient(),
+        )?;
+        let reader = CaseReader::new(cases, context.address().recipient());
+        Ok(context.run(Self {
+            core: SchedulerCore::new(options),
+            executors: BTreeMap::new(),
+            aggregator,
+            reader: Some(reader),
+            demand,
+            effects: Vec::new(),
+            watch,
+            span: None,
+        }))
+    }
+
+    fn handle(&mut self, input: Input) {
+        let mut effects = std::mem::take(&mut self.effects);
+        self.core.handle(Instant::now(), input, &mut effects);
+        for effect in effects.drain(..) {
+            self.perform(effect);
+        }
+        self.effects = effects;
+        self.demand
+            .wants_more
+            .store(self.core.wants_more(), Ordering::Relaxed);
+        if self.core.is_ending() {
+            self.demand.stop.store(true, Ordering::Relaxed);
+        }
+    }
+
+    fn perform(&mut self, effect: Effect) {
+        match effect {
+            Effect::Assign { executor, leases } => {
+                self.span
+                    .get_or_insert_with(|| (Instant::now(), Instant::now()));
+                self.order(executor, Order::Assign(leases));
+            }
+            Effect::Withdraw { executor, leases } => self.order(executor, Order::Withdraw(leases)),
+            Effect::StopExecutor { executor, kill } => self.order(executor, Order::Stop { kill }),
+            Effect::Tell(message) => {
+                self.note(&message);
+                // The aggregator runs on the same arbiter, so it keeps up.
+                self.aggregator.do_send(message);
+            }
+            Effect::ReadCase(test) => {
+                if let Some(reader) = &mut self.reader {
+                    reader.read(test);
+                }
+            }
+            Effect::Stuck { reason } => self.break_off(format!("no executor is left: {reason}")),
+        }
+    }
+
+    /// Tells the reports and the run's owner why the run cannot go on.
+    fn break_off(&mut self, cause: String) {
+        self.aggregator
+            .do_send(AggregatorMsg::Broken(cause.clone()));
+        self.watch.send(RunEvent::Broken(cause));
+    }
+
+    /// Logs the progress of the run, and ends the case reader with the run.
+    fn note(&mut self, message: &AggregatorMsg) {
+        match message {
+            AggregatorMsg::Event(EventKind::Listed {
+                tests,
+                complete: true,
+            }) => {
+                log::info!("found all {tests} tests");
+            }
+            AggregatorMsg::Verdict { .. } => {
+                if let Some((_, last)) = &mut self.span {
+                    *last = Instant::now();
+                }
+            }
+            AggregatorMsg::Over { .. } => {
+                if let Some((first, last)) = self.span {
+                    let span = last.saturating_duration_since(first).as_secs_f64();
+                    log::info!("{span:.3} s from the first lease to the last verdict");
+                }
+                self.reader = None;
+            }
+            _ => {}
+        }
+    }
+
+    /// Sends an order without waiting. Credit limits how much is on its way to an executor. If the executor is gone,
+    /// its loss will be reported.
+    fn order(&self, executor: ExecutorId, order: Order) {
+        if let Some(orders) = self.executors.get(&executor) {
+            orders.do_send(order);
+        }
+    }
+}
+
+impl Actor for Scheduler {
+    type Context = Context<Self>;
+
+    fn started(&mut self, context: &mut Self::Context) {
+        context.run_interval(TICK, |this, _| {
+            if this.core.wants_ticks() {
+                this.handle(Input::Tick);
+            }
+        });
+    }
+}
+
+impl Handler<Join> for Scheduler {
+    type Result = ();
+
+    fn handle(&mut self, join: Join, _: &mut Self::Context) {
+        let Join {
+            executor,
+            place,
+            credit,
+            max_heavy,
+            orders,
+        } = join;
+        self.executors.insert(executor, orders);
+        self.handle(Input::Joined {
+            executor,
+            place,
+            credit,
+            max_heavy,
+        });
+    }
+}
+
+impl Handler<Rated> for Scheduler {
+    type Result = ();
+
+    fn handle(&mut self, Rated { executor, permille }: Rated, _: &mut Self::Context) {
+        self.handle(Input::Rated { executor, permille });
+    }
+}
+
+impl Handler<Rates> for Scheduler {
+    type Result = MessageResult<Rates>;
+
+    fn handle(&mut self, _: Rates, _: &mut Self::Context) -> Self::Result {
+        MessageResult(self.core.rates(Instant::now()))
+    }
+}
+
+impl Handler<ExecutorEvent> for Scheduler {
+    type Result = ();
+
+    fn handle(&mut self, event: ExecutorEvent, _: &mut Self::Context) {
+        self.handle(Input::Executor(event));
+    }
+}
+
+impl Handler<Candidates> for Scheduler {
+    type Result = ();
+
+    fn handle(&mut self, candidates: Candidates, _: &mut Self::Context) {
+        self.handle(Input::Candidates(candidates));
+    }
+}
+
+impl Handler<CaseRead> for Scheduler {
+    type Result = ();
+
+    fn handle(&mut self, read: CaseRead, _: &mut Self::Context) {
+        self.handle(Input::CaseRead(read));
+    }
+}
+
+impl Handler<Listing> for Scheduler {
+    type Result = ();
+
+    fn handle(&mut self, listing: Listing, _: &mut Self::Context) {
+        match listing {
+            Listing::Found(entries) => self.handle(Input::Found(entries)),
+            Listing::Ended => self.handle(Input::AllFound),
+            Listing::Failed(reason) => {
+                self.break_off(format!("listing tests failed: {reason}"));
+                self.handle(Input::Stop {
+                    reason: Some(StopReason::Broken),
+                    kill: true,
+                });
+            }
+        }
+    }
+}
+
+impl Handler<HowMany> for Scheduler {
+    type Result = u64;
+
+    fn handle(&mut self, _: HowMany, _: &mut Self::Context) -> u64 {
+        self.core.found()
+    }
+}
+
+impl Handler<PeersWanted> for Scheduler {
+    type Result = Option<usize>;
+
+    fn handle(&mut self, _: PeersWanted, _: &mut Self::Context) -> Self::Result {
+        self.core.peers_wanted(Instant::now())
+    }
+}
+
+impl Handler<TimeLeft> for Scheduler {
+    type Result = Option<Duration>;
+
+    fn handle(&mut self, _: TimeLeft, _: &mut Self::Context) -> Self::Result {
+        self.core.time_left(Instant::now())
+    }
+}
+
+impl Handler<Stop> for Scheduler {
+    type Result = ();
+
+    fn handle(&mut self, Stop { reason, kill }: Stop, _: &mut Self::Context) {
+        self.handle(Input::Stop { reason, kill });
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,315 @@
+//! Tests of the scheduler's actor, with the local pool and a peer that misbehaves.
+
+use std::cell::RefCell;
+use std::env;
+use std::num::NonZeroUsize;
+use std::rc::Rc;
+
+use flotilla_execution::executor::{ExecutorEventKind, Judged, Lease, LeaseResult};
+use flotilla_execution::pool::{LocalPool, Setup};
+use flotilla_messages::{Event, EventKind, Outcome, Reporter, Summary, TestReport};
+use flotilla_os::process::Launcher;
+use flotilla_runtime::DeathWatch;
+use tokio::sync::mpsc;
+
+use super::*;
+use crate::RunEvent;
+use crate::aggregator::{ResultAggregator, VerdictPolicy};
+use crate::fake::{Fake, case, started};
+
+const HERE: ExecutorId = ExecutorId(0);
+const BOB: ExecutorId = ExecutorId(1);
+
+/// How a peer treats its leases.
+#[derive(Clone, Copy)]
+enum Manner {
+    /// It starts the first one and then falls silent.
+    Silent,
+    /// All its tests fail.
+    Failing,
+    /// It cannot run any test.
+    Unable,
+}
+
+struct Peer {
+    manner: Manner,
+    cases: Arc<dyn Cases>,
+    scheduler: Recipient<ExecutorEvent>,
+}
+
+impl Actor for Peer {
+    type Context = Context<Self>;
+}
+
+impl Peer {
+    fn tell(&self, what: ExecutorEventKind) {
+        self.scheduler.do_send(ExecutorEvent {
+            executor: BOB,
+            kind: what,
+        });
+    }
+
+    fn answer(
+        &self,
+        Lease {
+            id: lease, test, ..
+        }: Lease,
+    ) {
+        let case = self.cases.case(test).unwrap();
+        self.tell(started(lease, case.name.clone()));
+        let ending = match self.manner {
+            Manner::Silent => return,
+            Manner::Unable => LeaseResult::Unable {
+                reason: "no space left on device".into(),
+            },
+            Manner::Failing => {
+                let output = flotilla_messages::Output {
+                    exit: flotilla_messages::Exit::Code(1),
+                    duration: Duration::from_millis(1),
+                    ..flotilla_messages::Output::default()
+                };
+                let judgement = flotilla_messages::Judgement {
+                    outcome: Outcome::Fail,
+                    why: None,
+                };
+                LeaseResult::Judged(Box::new(Judged::from_output(case, output, judgement)))
+            }
+        };
+        self.tell(ExecutorEventKind::Finished { lease, ending });
+    }
+}
+
+impl Handler<Order> for Peer {
+    type Result = ();
+
+    fn handle(&mut self, order: Order, _: &mut Self::Context) {
+        if let Order::Assign(leases) = order {
+            let answered = if matches!(self.manner, Manner::Silent) {
+                1
+            } else {
+                leases.len()
+            };
+            leases
+                .into_iter()
+                .take(answered)
+                .for_each(|lease| self.answer(lease));
+        }
+    }
+}
+
+struct Kept(Rc<RefCell<Vec<EventKind>>>);
+
+impl Reporter for Kept {
+    fn event(&mut self, event: &Event) {
+        self.0.borrow_mut().push(event.kind.clone());
+    }
+}
+
+/// Runs twenty tests on this machine and on a peer of this manner.
+fn run_with(manner: Manner) -> (Summary, Vec<EventKind>) {
+    let events = Rc::new(RefCell::new(Vec::new()));
+    let kept: Vec<Box<dyn Reporter>> = vec![Box::new(Kept(Rc::clone(&events)))];
+    let summary = actix_rt::System::new().block_on(async {
+        let make = |id| Ok(case(id, &["sleep", "0.02"]));
+        let cases: Arc<dyn Cases> = Arc::new(Fake {
+            count: 20,
+            make: Box::new(make),
+        });
+        let (owner, mut incoming) = mpsc::unbounded_channel();
+        let listed = Arc::clone(&cases);
+        let watch = DeathWatch::new("aggregator", owner.clone());
+        let aggregator =
+            ResultAggregator::new(VerdictPolicy::default(), Arc::clone(&cases), kept, watch);
+        let aggregator = aggregator.start().recipient();
+        let watch = DeathWatch::new("scheduler", owner.clone());
+        let scheduler =
+            Scheduler::spawn(SchedulerOptions::default(), listed, aggregator, watch).unwrap();
+        let peer = Peer {
+            manner,
+            cases: Arc::clone(&cases),
+            scheduler: scheduler.clone().recipient(),
+        }
+        .start();
+        let place = Place::Peer("bob".into());
+        let orders = peer.recipient();
+        scheduler.do_send(Join {
+            executor: BOB,
+            place,
+            credit: 8,
+            max_heavy: 1,
+            orders,
+        });
+        let env = vec![("PATH".into(), env::var_os("PATH").unwrap())];
+        let setup = Setup::new(Launcher::new("/".into(), env), "/nonexistent".into());
+        let jobs = NonZeroUsize::new(2).unwrap();
+        let pool = LocalPool::new(HERE, jobs, setup, cases, scheduler.clone().recipient()).unwrap();
+        let place = Place::Local;
+        let credit = LocalPool::credit(jobs);
+        let orders = pool.start().recipient();
+        scheduler.do_send(Join {
+            executor: HERE,
+            place,
+            credit,
+            max_heavy: 1,
+            orders,
+        });
+        loop {
+            match incoming.recv().await {
+                Some(RunEvent::Done(end)) => return end.summary,
+                other => assert!(other.is_some(), "the run has no end"),
+            }
+        }
+    });
+    (summary, events.take())
+}
+
+fn reports(events: &[EventKind]) -> Vec<&TestReport> {
+    let finished = events.iter().filter_map(|event| match event {
+        EventKind::Finished(report) => Some(&**report),
+        _ => None,
+    });
+    finished.collect()
+}
+
+fn check(manner: Manner, notice: Option<&str>) -> Vec<EventKind> {
+    let (summary, events) = run_with(manner);
+    assert_eq!(
+        (
+            summary.counts.expected,
+            summary.counts.unexpected,
+            summary.not_run
+        ),
+        (20, 0, 0)
+    );
+    assert_eq!(reports(&events).len(), 20);
+    assert!(
+        reports(&events)
+            .iter()
+            .all(|report| report.place == Place::Local)
+    );
+    let found = |event: &EventKind| matches!((event, notice), (EventKind::Notice(text), Some(notice)) if text == notice);
+    assert_eq!(events.iter().any(found), notice.is_some(), "{events:?}");
+    events
+}
+
+#[test]
+fn a_peer_that_falls_silent_holds_up_nothing() {
+    check(Manner::Silent, None);
+}
+
+#[test]
+fn a_peer_on_which_everything_fails_is_found_out() {
+    let notice =
+        "bob gets no more tests: 3 tests that failed or were skipped there did neither here";
+    let events = check(Manner::Failing, Some(notice));
+    let differ = reports(&events)
+        .iter()
+        .filter(|report| report.differs_on() == Some("bob"))
+        .count();
+    // The first two, and all that it had when the third one came.
+    assert!((3..=10).contains(&differ), "{differ} differ");
+}
+
+#[test]
+fn a_peer_that_can_run_nothing_is_left_out() {
+    check(
+        Manner::Unable,
+        Some("bob gets no more tests: no space left on device"),
+    );
+}
+
+/// A local executor that cannot run any test. It is the only executor of its run.
+struct Helpless(Recipient<ExecutorEvent>);
+
+impl Actor for Helpless {
+    type Context = Context<Self>;
+}
+
+impl Handler<Order> for Helpless {
+    type Result = ();
+
+    fn handle(&mut self, order: Order, _: &mut Self::Context) {
+        if let Order::Assign(leases) = order {
+            for lease in leases {
+                let ending = LeaseResult::Unable {
+                    reason: "no space left on device".into(),
+                };
+                let what = ExecutorEventKind::Finished {
+                    lease: lease.id,
+                    ending,
+                };
+                self.0.do_send(ExecutorEvent {
+                    executor: HERE,
+                    kind: what,
+                });
+            }
+        }
+    }
+}
+
+#[test]
+fn the_case_of_a_test_that_nobody_can_run_is_read_on_a_thread_of_its_own() {
+    let events = Rc::new(RefCell::new(Vec::new()));
+    let kept: Vec<Box<dyn Reporter>> = vec![Box::new(Kept(Rc::clone(&events)))];
+    let arbiter = std::thread::current().id();
+    let summary = actix_rt::System::new().block_on(async {
+        let make = move |id: flotilla_messages::CaseId| {
+            assert_ne!(
+                std::thread::current().id(),
+                arbiter,
+                "the arbiter waits for a disk"
+            );
+            assert_ne!(id.0, 1, "one of the cases breaks");
+            Ok(case(id, &["true"]))
+        };
+        let cases: Arc<dyn Cases> = Arc::new(Fake {
+            count: 3,
+            make: Box::new(make),
+        });
+        let (owner, mut incoming) = mpsc::unbounded_channel();
+        let watch = DeathWatch::new("aggregator", owner.clone());
+        let aggregator =
+            ResultAggregator::new(VerdictPolicy::default(), Arc::clone(&cases), kept, watch);
+        let aggregator = aggregator.start().recipient();
+        let watch = DeathWatch::new("scheduler", owner.clone());
+        let scheduler =
+            Scheduler::spawn(SchedulerOptions::default(), cases, aggregator, watch).unwrap();
+        let orders = Helpless(scheduler.clone().recipient()).start().recipient();
+        scheduler.do_send(Join {
+            executor: HERE,
+            place: Place::Local,
+            credit: 2,
+            max_heavy: 1,
+            orders,
+        });
+        loop {
+            match incoming.recv().await {
+                Some(RunEvent::Done(end)) => return end.summary,
+                other => assert!(other.is_some(), "the run has no end"),
+            }
+        }
+    });
+    assert_eq!((summary.counts.unexpected, summary.not_run), (3, 0));
+    let events = events.take();
+    let mut reports: Vec<_> = reports(&events)
+        .iter()
+        .map(|report| (report.name.name.clone(), report.case.is_some()))
+        .collect();
+    reports.sort();
+    let names = [
+        ("0".to_owned(), true),
+        ("2".to_owned(), true),
+        ("test-1".to_owned(), false),
+    ];
+    assert_eq!(reports, names);
+    let why = |event: &EventKind| match event {
+        EventKind::Finished(report) => report.why.clone(),
+        _ => None,
+    };
+    assert!(
+        events
+            .iter()
+            .filter_map(why)
+            .all(|why| why == "cannot run the test: no space left on device")
+    );
+}

@@ -1,0 +1,330 @@
+//! Files that change under a run.
+//!
+//! The [`InputWatch`] names changed files in notices, marks the results that rest on them, and ends the run if an engine
+//! changes. Engines are compared with their content at the run's start. Other inputs are compared with the scan, which
+//! only a run with peers makes.
+//!
+//! A test's files are looked at by the thread that ran it or made its case, and all files now and then by a thread of the
+//! watch.
+
+mod engines;
+mod scanned;
+
+use std::collections::{BTreeMap, HashSet};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use actix::Recipient;
+use flotilla_execution::executor::LeaseResult;
+use flotilla_messages::case::named_files;
+use flotilla_messages::untrusted::LONG;
+use flotilla_messages::{
+    CaseId, Cases, ChangedInputs, Program, StopReason, TestCase, untrusted_text,
+};
+use flotilla_os::unix_nanos;
+use flotilla_store::inputs::{ScannedFile, WatchedFile};
+
+use self::engines::WatchedEngines;
+use self::scanned::WatchedInputs;
+use crate::Stop;
+use crate::aggregator::AggregatorMsg;
+
+/// The maximum number of inputs that get a notice: another branch changes thousands.
+const MAX_NAMED: usize = 20;
+/// The pause between two looks at the engines.
+const PAUSE: Duration = Duration::from_secs(1);
+/// The number of inputs that are looked at after each pause, in turn: some milliseconds of work.
+const INPUTS_PER_LOOK: usize = 4096;
+/// For [`WatchedFile::has_changed`], if only the present content matters.
+const NOW: i64 = i64::MAX;
+/// A test's start is computed after it is judged, so it may have been this many nanoseconds earlier.
+const START_MARGIN: i64 = 1_000_000_000;
+
+/// Which engines a run watches, and what it does if one changes.
+#[derive(Clone, Debug, Default)]
+pub struct WatchOptions {
+    /// The programs that run tests: absolute paths.
+    pub engines: Vec<PathBuf>,
+    /// The directories of LD_LIBRARY_PATH.
+    pub library_path: Vec<PathBuf>,
+    /// The file that keeps the digests of engines between runs.
+    pub cache: Option<PathBuf>,
+    /// Whether the run goes on with a changed engine.
+    pub allow: bool,
+}
+
+/// The paths of the watched files that a scan found changed or gone. Cheap to clone.
+#[derive(Clone, Debug, Default)]
+pub struct SentChanges(Arc<HashSet<PathBuf>>);
+
+/// Watches the files of one run. All methods may wait for the disk.
+pub struct InputWatch {
+    root: PathBuf,
+    builtin: PathBuf,
+    allow: bool,
+    cases: Arc<dyn Cases>,
+    engines: WatchedEngines,
+    inputs: OnceLock<WatchedInputs>,
+    /// The number of inputs that have changed.
+    changes: AtomicUsize,
+    aggregator: Recipient<AggregatorMsg>,
+    scheduler: Recipient<Stop>,
+}
+
+impl InputWatch {
+    /// Watches the engines from now on. `builtin` is the program of the built-in shell. Nobody waits for the thread
+    /// that this starts, which ends after the watch is dropped.
+    pub fn start(
+        WatchOptions {
+            engines,
+            library_path,
+            cache,
+            allow,
+        }: WatchOptions,
+        root: PathBuf,
+        builtin: PathBuf,
+        cases: Arc<dyn Cases>,
+        aggregator: Recipient<AggregatorMsg>,
+        scheduler: Recipient<Stop>,
+    ) -> io::Result<Arc<Self>> {
+        let engines = WatchedEngines::from_now(engines, &builtin);
+        let watch = Arc::new(Self {
+            root,
+            builtin,
+            allow,
+            cases,
+            engines,
+            inputs: OnceLock::new(),
+            changes: AtomicUsize::new(0),
+            aggregator,
+            scheduler,
+        });
+        let weak = Arc::downgrade(&watch);
+        std::thread::Builder::new()
+            .name("watch".into())
+            .spawn(move || {
+                if let Some(watch) = weak.upgrade() {
+                    watch.engines.read(&library_path, cache.as_deref());
+                }
+                for turn in 0.. {
+                    std::thread::park_timeout(PAUSE);
+                    let Some(watch) = weak.upgrade() else { return };
+                    watch.look(turn);
+                }
+            })?;
+        Ok(watch)
+    }
+
+    /// Watches the files of the first scan from now on, and compares those of later scans with them.
+    pub fn scanned(&self, mut files: Vec<ScannedFile>) -> SentChanges {
+        // The scan has the engines' files as well, perhaps under their real paths, but these are watched already. Paths
+        // are compared by their bytes, which is many times quicker than by their components.
+        let mut engines = BTreeMap::new();
+        for file in self.engines.files(None) {
+            engines.insert(
+                file.path()
+                    .components()
+                    .collect::<PathBuf>()
+                    .into_os_string(),
+                file,
+            );
+            if let Ok(real) = file.path().canonicalize() {
+                engines.insert(real.into_os_string(), file);
+            }
+        }
+        let mut changed = HashSet::new();
+        files.retain(|scanned| {
+            let Some(file) = engines.get(scanned.path.as_os_str()) else {
+                return true;
+            };
+            if self.engine_has_changed(file, NOW) && file.original() != Some(scanned.digest) {
+                changed.insert(file.path().to_owned());
+            }
+            false
+        });
+        if let Some(inputs) = self.inputs.get() {
+            changed.extend(inputs.other_than(&files));
+        }
+        self.inputs
+            .get_or_init(|| WatchedInputs::new(&self.root, files));
+        SentChanges(Arc::new(changed))
+    }
+
+    /// Prepares to look scanned files up, which the first test on a peer would otherwise wait for.
+    pub fn index_inputs(&self) {
+        if let Some(inputs) = self.inputs.get() {
+            inputs.numbers();
+        }
+    }
+
+    /// Marks the result of a test that has just ended on this machine. If its engine has changed and that ends the run,
+    /// the test gets no verdict: it may have run half a file.
+    pub fn review(&self, test: CaseId, result: &mut LeaseResult) {
+        let took = match result {
+            LeaseResult::Judged(judged) => judged.run.output.duration,
+            LeaseResult::Failed(_) => Duration::ZERO,
+            LeaseResult::Withdrawn | LeaseResult::Unable { .. } | LeaseResult::Unsent { .. } => {
+                return;
+            }
+        };
+        let since = unix_nanos().saturating_sub(took.as_nanos().try_into().unwrap_or(i64::MAX));
+        let case = result.case();
+        let mut changed: Vec<_> = self
+            .engine_files(case)
+            .filter(|file| self.engine_has_changed(file, since))
+            .collect();
+        if !changed.is_empty() && !self.allow {
+            *result = LeaseResult::Withdrawn;
+            return;
+        }
+        if let Some(inputs) = self.inputs.get() {
+            let source = self.cases.source_file(test);
+            let named = || {
+                case.into_iter()
+                    .flat_map(named_files)
+                    .map(Path::new)
+                    .chain(source.as_deref())
+            };
+            // Otherwise, a test that writes its log could never refute the failure of a peer.
+            let may_be_output = |file: &WatchedFile| {
+                !is_script(file.path())
+                    && named()
+                        .filter_map(|place| inputs.get(place))
+                        .all(|named| named.path() != file.path())
+                    && file.was_written(since.saturating_sub(START_MARGIN))
+            };
+            let used = inputs.used(named()).into_iter();
+            changed.extend(
+                used.filter(|file| self.input_has_changed(file, since) && !may_be_output(file)),
+            );
+        }
+        let mut files: Vec<_> = changed.into_iter().map(|file| self.name(file)).collect();
+        files.sort();
+        result.set_changed(ChangedInputs {
+            files,
+            ..ChangedInputs::default()
+        });
+    }
+
+    /// Returns the changed files that a peer's result will rest on. `case` has just been made, unless that failed.
+    pub fn on_peer(
+        &self,
+        test: CaseId,
+        case: Option<&TestCase>,
+        SentChanges(sent): &SentChanges,
+    ) -> ChangedInputs {
+        let place = self.cases.source_file(test);
+        let source = place
+            .as_ref()
+            .and_then(|place| self.inputs.get()?.get(place));
+        let source = source
+            .filter(|file| self.input_has_changed(file, NOW))
+            .map(|file| self.name(file));
+        let Some(case) = case else {
+            return ChangedInputs {
+                files: source.into_iter().collect(),
+                ..ChangedInputs::default()
+            };
+        };
+        let named = named_files(case).map(Path::new).chain(place.as_deref());
+        let mut used = Vec::new();
+        // Finding the inputs of a test reads files, which is of no use if the peer has got no changed one.
+        if !sent.is_empty()
+            && let Some(inputs) = self.inputs.get()
+        {
+            used = inputs.used(named);
+        }
+        let used = self.engine_files(Some(case)).chain(used);
+        let mut files: Vec<_> = used
+            .filter(|file| sent.contains(file.path()))
+            .map(|file| self.name(file))
+            .collect();
+        files.sort();
+        ChangedInputs { files, source }
+    }
+
+    /// Finds the changes that no test on this machine comes across.
+    fn look(&self, turn: usize) {
+        for file in self.engines.files(None) {
+            self.engine_has_changed(file, NOW);
+        }
+        for file in self
+            .inputs
+            .get()
+            .into_iter()
+            .flat_map(|inputs| inputs.part(turn, INPUTS_PER_LOOK))
+        {
+            self.input_has_changed(file, NOW);
+        }
+    }
+
+    fn engine_files(
+        &self,
+        case: Option<&TestCase>,
+    ) -> impl Iterator<Item = &WatchedFile> + use<'_> {
+        // With one engine, no test pays for finding its own.
+        let program = match case {
+            Some(case) if self.engines.are_several() => Some(match &case.program {
+                Program::Shell(shell) => shell.resolve(&self.root).into(),
+                Program::Builtin => self.builtin.clone(),
+            }),
+            _ => None,
+        };
+        self.engines.files(program.as_deref())
+    }
+
+    fn engine_has_changed(&self, file: &WatchedFile, since: i64) -> bool {
+        file.has_changed(since, |what| {
+            self.notice(format!("{} {what} during the run", self.name(file)));
+            if !self.allow {
+                // This reaches the scheduler before any result that is withheld.
+                self.scheduler.do_send(Stop {
+                    reason: Some(StopReason::EngineChanged),
+                    kill: false,
+                });
+            }
+        })
+    }
+
+    fn input_has_changed(&self, file: &WatchedFile, since: i64) -> bool {
+        file.has_changed(since, |what| {
+            match self.changes.fetch_add(1, Ordering::Relaxed) {
+                ..MAX_NAMED => {
+                    self.notice(format!(
+                        "{} {what} during the run; peers that have the scanned content run that",
+                        self.name(file)
+                    ));
+                }
+                MAX_NAMED => {
+                    self.notice("more inputs have changed; only the verdicts name them".into())
+                }
+                _ => {}
+            }
+        })
+    }
+
+    fn notice(&self, text: String) {
+        self.aggregator.do_send(AggregatorMsg::notice(text));
+    }
+
+    fn name(&self, file: &WatchedFile) -> String {
+        let mut roots = [&*self.root]
+            .into_iter()
+            .chain(self.inputs.get().map(|inputs| &*inputs.root));
+        let path = roots
+            .find_map(|root| file.path().strip_prefix(root).ok())
+            .unwrap_or(file.path());
+        untrusted_text(path.as_os_str().as_encoded_bytes(), LONG)
+    }
+}
+
+fn is_script(path: &Path) -> bool {
+    path.extension().is_some_and(|extension| {
+        ["js", "mjs", "cjs", "ts", "py", "sh"]
+            .iter()
+            .any(|known| extension == *known)
+    })
+}

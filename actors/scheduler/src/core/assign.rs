@@ -1,0 +1,343 @@
+//! Which executor gets the waiting tests, and when the scheduler looks at all executors.
+//!
+//! A *sweep* offers tests to every executor and lets idle ones take over from busy ones. Its cost grows with the number
+//! of executors, so a large run sweeps at each tick, and otherwise once per as many inputs as it has executors. In
+//! between, only the executor that an input is about gets tests. The cost per lease is then the same at any size.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use flotilla_execution::executor::{ExecutorId, Lease, LeaseId};
+use flotilla_messages::{EventKind, Place, Placement, Why};
+
+use super::executors::Executor;
+use super::table::{Constraint, Index};
+use super::{Effect, SchedulerCore};
+
+/// Whether there are enough tests to fill every queue.
+#[derive(Clone, Copy)]
+enum Supply {
+    Plenty,
+    /// This many tests have no result, and all executors together finish this many a second.
+    Short {
+        left: f64,
+        total_rate: f64,
+    },
+}
+
+/// The number of leases that an executor may have. The one with the highest rate is served first.
+struct Offer {
+    id: ExecutorId,
+    rate: f64,
+    limit: usize,
+}
+
+impl SchedulerCore {
+    /// Leases waiting tests to all executors. While there are plenty, each executor gets as many as its credit allows.
+    /// Towards the end it gets its share, by its rate, of all tests that are left, so that all executors finish at the
+    /// same time.
+    pub(super) fn assign(&mut self, now: Instant) {
+        let Some(supply) = self.supply(now) else {
+            return;
+        };
+        let offer = |(id, executor)| self.offer(now, supply, id, executor);
+        let mut offers: Vec<Offer> = self.executors.iter().filter_map(offer).collect();
+        offers.sort_by(|a, b| b.rate.total_cmp(&a.rate));
+        for Offer { id, limit, .. } in offers {
+            self.fill(now, id, limit);
+        }
+    }
+
+    /// Leases waiting tests to one executor, by the same rules.
+    pub(super) fn assign_to(&mut self, now: Instant, id: ExecutorId) {
+        if let Some(supply) = self.supply(now)
+            && let Some(executor) = self.executors.get(id)
+            && let Some(Offer { limit, .. }) = self.offer(now, supply, id, executor)
+        {
+            self.fill(now, id, limit);
+        }
+    }
+
+    /// Returns `None` if no test waits.
+    fn supply(&mut self, now: Instant) -> Option<Supply> {
+        let waiting =
+            self.table.ready(|group| self.leases.is_free(group)) + self.refusals.waiting();
+        if waiting == 0 && !self.confirmations.any_to_lease() && self.reruns.waiting() == 0 {
+            return None;
+        }
+        let all = || self.executors.iter().map(|(_, executor)| executor);
+        let credit = *self
+            .sweeps
+            .credit
+            .get_or_insert_with(|| all().map(|executor| executor.credit).sum());
+        // Supply is short once the executors could take half of what waits. While tests are still being found, it is
+        // enough that every queue can be filled once.
+        let plenty = waiting >= 2 * credit || (!self.all_found && waiting >= credit);
+        self.near_the_end = !plenty;
+        if plenty {
+            return Some(Supply::Plenty);
+        }
+        let rates = all()
+            .filter(|one| one.is_usable())
+            .map(|one| one.rate(now, self.typical.seconds()));
+        let total_rate = *self.sweeps.rate.get_or_insert_with(|| rates.sum());
+        let left = (waiting + self.reruns.waiting() + self.leases.live()) as f64;
+        Some(Supply::Short { left, total_rate })
+    }
+
+    /// Returns how many leases an executor may have; `None` if it gets no more for now.
+    fn offer(
+        &self,
+        now: Instant,
+        supply: Supply,
+        id: ExecutorId,
+        executor: &Executor,
+    ) -> Option<Offer> {
+        if !executor.has_credit() {
+            return None;
+        }
+        let (rate, mut limit) = match supply {
+            Supply::Plenty if self.wants_batch(executor) => (0.0, executor.credit),
+            Supply::Plenty => return None,
+            Supply::Short { left, total_rate } => {
+                let rate = executor.rate(now, self.typical.seconds());
+                // The total may be from before this executor was usable.
+                let share = (left * rate / total_rate.max(rate)).ceil() as usize;
+                // However small its share, an executor fills its slots. Withdrawn leases take up credit, but no time.
+                let wanted = share.max(executor.slots()) + executor.withdrawn;
+                (rate, wanted.min(executor.credit))
+            }
+        };
+        if executor.is_local()
+            && let Some(before_last_failure) = self.failures.local_leases()
+        {
+            limit = limit.min(before_last_failure);
+        }
+        Some(Offer { id, rate, limit })
+    }
+
+    /// Whether an executor with credit is ready for a batch: several leases at once are fewer messages.
+    fn wants_batch(&self, executor: &Executor) -> bool {
+        let free = executor.credit.saturating_sub(executor.leased);
+        let is_low = executor.leased <= executor.slots();
+        let confirms = executor.is_local() && self.confirmations.any_to_lease();
+        // Others wait for such a test, so that it waits for no batch.
+        let may = |constraint: Constraint| executor.may_have(constraint, &self.leases);
+        is_low || confirms || free >= executor.credit / 4 || self.table.has_constrained(may)
+    }
+
+    /// Leases tests to an executor until it has `limit` leases, or no test is left that it may run.
+    fn fill(&mut self, now: Instant, id: ExecutorId, limit: usize) {
+        while let Some(executor) = self.executors.get(id)
+            && executor.has_credit()
+        {
+            let is_full = executor.leased >= limit;
+            // Confirmations come first, even beyond the limit: only this machine can run them, and a peer in doubt gets
+            // no tests until they have ended.
+            if executor.is_local() && self.confirm_next(now, id) {
+                continue;
+            }
+            if is_full || self.is_being_emptied(id) {
+                return;
+            }
+            // Reruns that decide whether the run goes on come before new tests. Other reruns come after all of them.
+            if self.reruns_are_urgent() && self.run_again(now, id) {
+                continue;
+            }
+            // A test that few executors may run goes before those that any of them can take.
+            let Some(index) = self.next_refused(now, id).or_else(|| self.next_waiting(id)) else {
+                if self.run_again(now, id) {
+                    continue;
+                }
+                return;
+            };
+            if self.may_risk(now, id, index) {
+                self.lease(now, id, index, self.why_next(index));
+            } else {
+                // The test is a suspect. It leaves the table, where it would block the tests behind it.
+                self.refusals.wait(index);
+            }
+        }
+    }
+
+    /// Returns why a waiting test was chosen as the next one.
+    fn why_next(&self, index: Index) -> Why {
+        let constraint = self.table.constraint(index);
+        let expected = self
+            .table
+            .length(index)
+            .known()
+            .map(Duration::from_secs_f64);
+        match self.reasons.get(&index) {
+            Some(why) => why.clone(),
+            None if constraint.group.is_some() => Why::Group,
+            None if constraint.serial => Why::Serial,
+            None if constraint.heavy => Why::Heavy,
+            None if self.near_the_end => Why::Share { expected },
+            None => Why::Next { expected },
+        }
+    }
+
+    /// Takes out the next test for this executor.
+    fn next_waiting(&mut self, id: ExecutorId) -> Option<Index> {
+        let executors = &self.executors;
+        let leases = &self.leases;
+        let executor = executors.get(id)?;
+        let others_idle = || {
+            executors
+                .iter()
+                .any(|(other, executor)| other != id && executor.is_idle())
+        };
+        self.table.next(|constraint| {
+            // No other executor could take over a test of a group that waits here.
+            let starts_soon = || constraint.group.is_none() || executor.is_idle() || !others_idle();
+            executor.may_have(constraint, leases) && starts_soon()
+        })
+    }
+
+    /// Whether this executor may run this test beside the tests that are leased.
+    pub(super) fn is_allowed(&self, id: ExecutorId, index: Index) -> bool {
+        let constraint = self.table.constraint(index);
+        self.executors
+            .get(id)
+            .is_some_and(|executor| executor.may_have(constraint, &self.leases))
+    }
+
+    /// Takes out the next test that not every executor may run, if this one may run it.
+    fn next_refused(&mut self, now: Instant, executor: ExecutorId) -> Option<Index> {
+        let may = |index: Index| {
+            self.is_allowed(executor, index)
+                && !self.was_unable_to(executor, index)
+                && self.may_risk(now, executor, index)
+        };
+        let index = self.refusals.first(may)?;
+        self.refusals.leased(index);
+        Some(index)
+    }
+
+    /// Leases a test to an executor. The order, and the event that explains it, are sent at the end of the input.
+    pub(super) fn lease(
+        &mut self,
+        now: Instant,
+        id: ExecutorId,
+        index: Index,
+        why: Why,
+    ) -> LeaseId {
+        let test = self.table.id(index);
+        let constraint = self.table.constraint(index);
+        let (lease, attempt) = self.leases.add(now, id, index, constraint.group);
+        log::debug!("{lease:?} gives {test:?} to {id:?} as attempt {attempt}: {why:?}");
+        let alone = self.reruns.wants_solitude(index);
+        let isolated = alone || self.needs_isolation(id, index);
+        if let Some(executor) = self.executors.get_mut(id) {
+            executor.isolated = isolated && executor.leased == 0;
+            executor.count_lease(now, constraint);
+        }
+        let urgent = !constraint.is_unconstrained() && !self.table.keeps_order();
+        let order = Lease {
+            id: lease,
+            test,
+            attempt,
+            urgent,
+            alone,
+        };
+        self.outbox.assignments.entry(id).or_default().push(order);
+        let place = self.executors.place(id);
+        self.outbox.placements.push(Placement {
+            test,
+            position: index,
+            place,
+            attempt,
+            why,
+        });
+        self.reasons.remove(&index);
+        lease
+    }
+}
+
+/// Creates the reason for leasing a test that was taken back from an executor.
+pub(super) fn taken_back(from: Place, reason: &str) -> Why {
+    Why::TakenBack {
+        from,
+        reason: reason.to_owned(),
+    }
+}
+
+/// The orders that follow from one input. They are collected while the input is handled and sent at its end, as one
+/// message of each kind for each executor.
+#[derive(Default)]
+pub(super) struct Outbox {
+    withdrawals: BTreeMap<ExecutorId, Vec<LeaseId>>,
+    placements: Vec<Placement>,
+    assignments: BTreeMap<ExecutorId, Vec<Lease>>,
+}
+
+impl Outbox {
+    pub(super) fn withdraw(&mut self, executor: ExecutorId, lease: LeaseId) {
+        self.withdrawals.entry(executor).or_default().push(lease);
+    }
+
+    /// Drops all orders for an executor that is lost.
+    pub(super) fn forget(&mut self, executor: ExecutorId) {
+        self.assignments.remove(&executor);
+        self.withdrawals.remove(&executor);
+    }
+
+    /// Turns all that was collected into effects. Withdrawals come first, since they make room for the assignments.
+    pub(super) fn flush(&mut self, effects: &mut Vec<Effect>) {
+        for (executor, leases) in std::mem::take(&mut self.withdrawals) {
+            effects.push(Effect::Withdraw { executor, leases });
+        }
+        for placement in self.placements.drain(..) {
+            effects.push(Effect::event(EventKind::Placed(Box::new(placement))));
+        }
+        for (executor, leases) in std::mem::take(&mut self.assignments) {
+            effects.push(Effect::Assign { executor, leases });
+        }
+    }
+}
+
+/// Up to this many executors, each input is followed by a sweep.
+pub(super) const MAX_ALWAYS_SWEPT: usize = 16;
+
+/// The time of the next sweep, and sums over all executors that hold until then.
+#[derive(Default)]
+pub(super) struct Sweeps {
+    /// The weight of the inputs since the last sweep.
+    since_last: usize,
+    /// The sum of all credits, once it was needed.
+    credit: Option<usize>,
+    /// The sum of the rates of all usable executors, likewise.
+    rate: Option<f64>,
+}
+
+impl Sweeps {
+    /// Counts an input as `weight` inputs. Returns whether a sweep follows it.
+    pub(super) fn is_due(&mut self, weight: usize, executors: usize) -> bool {
+        self.since_last = self.since_last.saturating_add(weight);
+        let due = executors <= MAX_ALWAYS_SWEPT || self.since_last >= executors;
+        if due {
+            *self = Self::default();
+        }
+        due
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_executors_visited_per_input_are_bounded() {
+        for (executors, visits) in [
+            (1, 1),
+            (MAX_ALWAYS_SWEPT, MAX_ALWAYS_SWEPT),
+            (100, 1),
+            (3000, 1),
+        ] {
+            let mut sweeps = Sweeps::default();
+            let count = (0..6000).filter(|_| sweeps.is_due(1, executors)).count();
+            assert_eq!(count * executors, 6000 * visits);
+        }
+    }
+}

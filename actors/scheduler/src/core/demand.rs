@@ -1,0 +1,136 @@
+//! How many more peers the remaining tests are worth.
+
+use std::time::{Duration, Instant};
+
+use super::SchedulerCore;
+use super::executors::Executor;
+use super::table::Constraint;
+use super::table::Length;
+
+/// A slot is worth having if it gets this many seconds of work: a peer takes about as long to get ready.
+const WORTHWHILE: f64 = 1.0;
+/// The slots that a peer is assumed to have until one has joined.
+const ASSUMED_SLOTS: f64 = 16.0;
+
+impl SchedulerCore {
+    /// Returns how many peers, besides those that have joined, the tests without a verdict would keep busy. Looks at all
+    /// leases, so it is not for every input. `None` if the run is ending.
+    pub fn peers_wanted(&self, now: Instant) -> Option<usize> {
+        if self.is_ending() {
+            return None;
+        }
+        if self.table.waiting() == 0
+            && self
+                .refusals
+                .first(|index| self.is_refused_by_all(index))
+                .is_some()
+        {
+            // Another peer may be able to run that test: twice as many try it each time.
+            return Some(self.executors.len());
+        }
+        // Tests that take longer than expected show it before they end.
+        let typical = self.typical.seconds();
+        let at_least = self.median_running_time(now);
+        let mut slots = 0.0;
+        let mut heavy_slots = 0.0;
+        let mut add = |constraint: Constraint, length: Length, tests: usize| {
+            // A short test is worth only a part of a slot.
+            let each = (length.seconds(typical).max(at_least) / WORTHWHILE).min(1.0);
+            if constraint.runs_singly() {
+                heavy_slots += each * tests as f64;
+            } else {
+                slots += each * tests as f64;
+            }
+        };
+        for (constraint, length, tests) in self.table.queues() {
+            add(constraint, length, tests);
+        }
+        for (_, leased) in self.leases.live_until(self.leases.last()) {
+            add(
+                self.table.constraint(leased.index),
+                self.table.length(leased.index),
+                1,
+            );
+        }
+        add(
+            Constraint::default(),
+            Length::new(None, false),
+            self.reruns.waiting(),
+        );
+
+        // A large peer helps heavy tests no more than a small one, so they may need more peers than all tests together.
+        let for_all = self.peers_for(slots + heavy_slots, Executor::slots, ASSUMED_SLOTS);
+        Some(for_all.max(self.peers_for(heavy_slots, |executor| executor.max_heavy, 1.0)))
+    }
+
+    /// Returns how long the executors would take for the tests that have not started. `None` if the run is ending.
+    pub fn time_left(&self, now: Instant) -> Option<Duration> {
+        if self.is_ending() {
+            return None;
+        }
+        // Running tests say little about those whose length is known: the longest start first.
+        let typical = self.typical.seconds().max(self.median_running_time(now));
+        let waiting = self.table.queues().map(|(constraint, length, tests)| {
+            (constraint, length.seconds(typical) * tests as f64)
+        });
+        let leased = self
+            .leases
+            .live_until(self.leases.last())
+            .filter(|(_, leased)| leased.started.is_none());
+        let leased = leased.map(|(_, it)| {
+            (
+                self.table.constraint(it.index),
+                self.table.length(it.index).seconds(typical),
+            )
+        });
+        let slots: usize = self.usable_executors().map(Executor::slots).sum();
+        let at_once = |constraint: Constraint| {
+            if constraint.runs_singly() {
+                1
+            } else {
+                slots.max(1)
+            }
+        };
+        let seconds = waiting
+            .chain(leased)
+            .map(|(constraint, seconds)| seconds / at_once(constraint) as f64)
+            .sum();
+        Some(Duration::try_from_secs_f64(seconds).unwrap_or_default())
+    }
+
+    /// Returns how many more peers of average size are needed to reach `wanted` slots.
+    fn peers_for(&self, wanted: f64, slots: fn(&Executor) -> usize, assumed: f64) -> usize {
+        let peers = || {
+            self.usable_executors()
+                .filter(|executor| !executor.is_local())
+        };
+        let each = match peers().count() {
+            0 => assumed,
+            count => peers().map(slots).sum::<usize>() as f64 / count as f64,
+        };
+        let missing = wanted - self.usable_executors().map(slots).sum::<usize>() as f64;
+        (missing.max(0.0) / each).ceil() as usize
+    }
+
+    fn usable_executors(&self) -> impl Iterator<Item = &Executor> {
+        self.executors
+            .iter()
+            .map(|(_, executor)| executor)
+            .filter(|one| one.is_usable())
+    }
+
+    /// Returns the median of the seconds that running tests have taken so far.
+    fn median_running_time(&self, now: Instant) -> f64 {
+        let mut starts: Vec<Instant> = self
+            .leases
+            .live_until(self.leases.last())
+            .filter_map(|(_, leased)| leased.started)
+            .collect();
+        if starts.is_empty() {
+            return 0.0;
+        }
+        let middle = starts.len() / 2;
+        now.saturating_duration_since(*starts.select_nth_unstable(middle).1)
+            .as_secs_f64()
+    }
+}

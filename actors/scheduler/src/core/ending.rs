@@ -1,0 +1,248 @@
+//! The end of a run: when all tests have their verdicts, when it is stopped, or when too many tests have failed.
+
+use std::num::NonZeroU64;
+use std::time::{Duration, Instant};
+
+use flotilla_messages::{EventKind, StopReason};
+
+use super::{Effect, SchedulerCore};
+use crate::aggregator::AggregatorMsg;
+use crate::options::FailureLimit;
+
+/// How long peers may take to send results after the run was stopped. The run always waits for this machine's own
+/// tests.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+impl SchedulerCore {
+    /// Stops the run if enough tests have failed. If nothing is left to do, the run just ends.
+    pub(super) fn stop_at_limit(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        if !self.ending.has_begun() && self.failures.too_many() && !self.is_complete() {
+            let reason = StopReason::TooManyFailures(self.failures.count());
+            self.stop(now, Some(reason), false, effects);
+        }
+    }
+
+    /// Starts no further tests, and orders all executors to end theirs.
+    pub(super) fn stop(
+        &mut self,
+        now: Instant,
+        reason: Option<StopReason>,
+        kill: bool,
+        effects: &mut Vec<Effect>,
+    ) {
+        if !self.ending.would_change(kill) {
+            return;
+        }
+        log::debug!("the run stops (reason: {reason:?}, kill: {kill})");
+        let first = !self.ending.has_begun();
+        self.ending.begin(now, kill);
+        // The run no longer waits for confirmations and reruns.
+        self.release_all(effects);
+        self.end_reruns(effects);
+        if first && let Some(reason) = reason {
+            effects.push(Effect::event(EventKind::Stopping(reason)));
+        }
+        effects.extend(
+            self.executors
+                .iter()
+                .map(|(executor, _)| Effect::StopExecutor { executor, kill }),
+        );
+    }
+
+    /// Reports that tests are left although the last executor is lost.
+    pub(super) fn notice_stuck(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        if self.executors.is_empty()
+            && self.work_left()
+            && let Some(reason) = self.last_lost.take()
+        {
+            self.ending.begin(now, false);
+            effects.push(Effect::event(EventKind::Stopping(StopReason::Broken)));
+            effects.push(Effect::Stuck { reason });
+        }
+    }
+
+    fn work_left(&self) -> bool {
+        !self.all_found
+            || self.table.waiting() > 0
+            || self.refusals.waiting() > 0
+            || self.any_is_checked()
+    }
+
+    /// Whether all tests were found and each has its verdict.
+    fn is_complete(&self) -> bool {
+        !self.work_left() && self.leases.live() == 0 && self.unrun.is_empty()
+    }
+
+    /// Ends the run once nothing is left to wait for.
+    pub(super) fn end_if_done(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        let ended = if self.ending.has_begun() {
+            // This machine's tests end soon; peers get a little time to report what they had finished.
+            let patient = !self.ending.is_patience_over(now);
+            let runs_here = self.executors.local().any(|executor| executor.leased > 0);
+            self.unrun.is_empty() && !runs_here && (self.leases.live() == 0 || !patient)
+        } else {
+            self.is_complete()
+        };
+        if ended {
+            self.over = true;
+            let not_run = self.table.without_verdict();
+            effects.push(Effect::Tell(AggregatorMsg::Over {
+                not_run,
+                all_found: self.all_found,
+            }));
+        }
+    }
+}
+
+/// Whether the run has been stopped, and how urgently.
+#[derive(Default)]
+pub(super) struct Ending {
+    since: Option<Instant>,
+    kill: bool,
+}
+
+impl Ending {
+    /// Whether the run has been stopped, so that no further test starts.
+    pub(super) fn has_begun(&self) -> bool {
+        self.since.is_some()
+    }
+
+    /// Whether running tests are killed at once.
+    pub(super) fn kills(&self) -> bool {
+        self.kill
+    }
+
+    /// Whether a request to stop would change anything. The first one does, and the first one to kill.
+    pub(super) fn would_change(&self, kill: bool) -> bool {
+        self.since.is_none() || (kill && !self.kill)
+    }
+
+    /// Stops the run: no further test starts. A later call neither changes the time nor makes the stop less urgent.
+    pub(super) fn begin(&mut self, now: Instant, kill: bool) {
+        self.since.get_or_insert(now);
+        self.kill |= kill;
+    }
+
+    /// Whether the time that peers have for sending results is over.
+    pub(super) fn is_patience_over(&self, now: Instant) -> bool {
+        self.since
+            .is_some_and(|since| now.saturating_duration_since(since) >= PATIENCE)
+    }
+}
+
+/// The number of failures, and its limit. Nothing else decides whether there are too many.
+pub(super) struct Failures {
+    limit: FailureLimit,
+    /// Number of verdicts that count towards the limit.
+    count: u64,
+}
+
+impl Failures {
+    pub(super) fn new(limit: FailureLimit) -> Self {
+        Self { limit, count: 0 }
+    }
+
+    /// Counts a verdict. `flaky`: an earlier attempt was unexpected.
+    pub(super) fn verdict(&mut self, as_expected: bool, flaky: bool) {
+        self.count += u64::from(!as_expected || (flaky && self.limit.flaky_counts));
+    }
+
+    /// Returns the number of verdicts that count towards the limit.
+    pub(super) fn count(&self) -> u64 {
+        self.count
+    }
+
+    /// Whether the number of failures ends the run.
+    pub(super) fn too_many(&self) -> bool {
+        self.would_be_too_many(0)
+    }
+
+    /// Returns how many tests this machine may have at a time, so that it starts none after the last failure; `None`: any
+    /// number.
+    pub(super) fn local_leases(&self) -> Option<usize> {
+        let failures = self.limit.failures?.get();
+        let slots = self.limit.local_slots?.get();
+        let left = usize::try_from(failures.saturating_sub(self.count)).unwrap_or(usize::MAX);
+        Some(left.max(slots))
+    }
+
+    /// Whether the run would have to end if this many more tests failed.
+    pub(super) fn would_be_too_many(&self, more: usize) -> bool {
+        self.limit
+            .failures
+            .map(NonZeroU64::get)
+            .is_some_and(|limit| self.count + more as u64 >= limit)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::num::NonZeroUsize;
+
+    use super::*;
+
+    #[test]
+    fn a_second_request_counts_only_if_it_is_more_urgent() {
+        let mut ending = Ending::default();
+        let now = Instant::now();
+        assert!(ending.would_change(false) && !ending.is_patience_over(now + PATIENCE));
+        ending.begin(now, false);
+        assert!(!ending.would_change(false) && ending.would_change(true));
+        ending.begin(now + Duration::from_secs(1), true);
+        assert!(ending.kills() && !ending.would_change(true));
+        assert!(
+            ending.is_patience_over(now + PATIENCE),
+            "the first request counts"
+        );
+        assert!(!ending.is_patience_over(now + PATIENCE / 2));
+    }
+
+    fn after(limit: u64, flaky_counts: bool, verdicts: &[(bool, bool)]) -> Failures {
+        let failures = NonZeroU64::new(limit);
+        let local_slots = NonZeroUsize::new(2);
+        let mut failures = Failures::new(FailureLimit {
+            failures,
+            flaky_counts,
+            local_slots,
+        });
+        for &(as_expected, flaky) in verdicts {
+            failures.verdict(as_expected, flaky);
+        }
+        failures
+    }
+
+    #[test]
+    fn the_limit_is_reached_with_the_given_number_and_not_before() {
+        assert!(!after(2, false, &[(false, false), (true, false)]).too_many());
+        assert!(after(2, false, &[(false, false), (true, false), (false, true)]).too_many());
+        assert!(
+            !after(0, true, &[(false, false); 100]).too_many(),
+            "there is no limit"
+        );
+    }
+
+    #[test]
+    fn flaky_tests_count_towards_the_limit_where_they_are_failures() {
+        for flaky_counts in [false, true] {
+            let failures = after(2, flaky_counts, &[(false, false), (true, true)]);
+            assert_eq!(failures.too_many(), flaky_counts);
+        }
+    }
+
+    #[test]
+    fn tests_that_may_still_fail_are_added_to_those_that_have() {
+        let failures = after(3, false, &[(false, false)]);
+        assert!(!failures.would_be_too_many(1));
+        assert!(failures.would_be_too_many(2));
+    }
+
+    #[test]
+    fn no_test_waits_that_would_start_after_the_last_failure() {
+        let leases =
+            |limit, failed| after(limit, false, &vec![(false, false); failed]).local_leases();
+        assert_eq!(
+            (leases(9, 0), leases(9, 4), leases(9, 8), leases(0, 4)),
+            (Some(9), Some(5), Some(2), None)
+        );
+    }
+}

@@ -1,0 +1,335 @@
+//! Leases: which executor has which test, and how many attempts a test has had.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::{Duration, Instant};
+
+use flotilla_execution::executor::{ExecutorId, LeaseId};
+use flotilla_messages::TestGroup;
+
+use super::table::Index;
+
+/// More time than this between two ticks means that this process was stopped, for which no peer is to blame.
+const MAX_TICK: Duration = Duration::from_secs(2);
+
+/// A lease that its executor has not answered.
+pub(super) struct Leased {
+    pub(super) index: Index,
+    pub(super) executor: ExecutorId,
+    /// The number of the attempt, from 1.
+    pub(super) attempt: u32,
+    pub(super) since: Instant,
+    pub(super) started: Option<Instant>,
+    pub(super) company: Company,
+    /// How long the test waited at its executor, as measured and reported by the executor.
+    pub(super) queued: Option<Duration>,
+    /// True if the result counts. A withdrawn lease is not live; it takes up credit until it is answered.
+    pub(super) live: bool,
+    /// The test's group, which no other test may enter until this lease is answered.
+    group: Option<TestGroup>,
+    /// If the lease is not live and a group waits for its answer: when that was last seen, and the wait until then.
+    withdrawn: Option<(Instant, Duration)>,
+}
+
+/// Whether other tests were running on its executor when a test started.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Company {
+    /// Some were, or that is not known.
+    Others,
+    /// None was. The executor had started this many tests by then.
+    NoneAt(u64),
+}
+
+/// A lease that was live and no longer is.
+pub(super) struct Dropped {
+    pub(super) executor: ExecutorId,
+    /// True if the test has no live lease left.
+    pub(super) was_last: bool,
+}
+
+/// All leases that are not answered.
+///
+/// Invariant: `copies` lists every live lease of each test that has more than one, and perhaps of tests that had.
+#[derive(Default)]
+pub(super) struct Leases {
+    out: BTreeMap<LeaseId, Leased>,
+    /// The keys of `out`, oldest first, at the number of their executor.
+    by_executor: Vec<VecDeque<LeaseId>>,
+    /// How many of `out` are live.
+    live: usize,
+    copies: BTreeMap<Index, Vec<LeaseId>>,
+    /// The lease that each group waits for.
+    groups: BTreeMap<TestGroup, LeaseId>,
+    last: u64,
+    /// The attempts so far of tests that needed more than one.
+    attempts: BTreeMap<Index, u32>,
+}
+
+impl Leases {
+    /// Leases a test to an executor, as the test's next attempt. Its group, if it has one, must be free.
+    pub(super) fn add(
+        &mut self,
+        now: Instant,
+        executor: ExecutorId,
+        index: Index,
+        group: Option<TestGroup>,
+    ) -> (LeaseId, u32) {
+        self.last += 1;
+        self.live += 1;
+        let lease = LeaseId(self.last);
+        let attempt = self.attempts.get(&index).map_or(1, |made| made + 1);
+        let leased = Leased {
+            index,
+            executor,
+            attempt,
+            since: now,
+            started: None,
+            company: Company::Others,
+            queued: None,
+            live: true,
+            group,
+            withdrawn: None,
+        };
+        if let Some(group) = group {
+            self.groups.insert(group, lease);
+        }
+        self.out.insert(lease, leased);
+        let at = executor.0 as usize;
+        self.by_executor
+            .resize_with(self.by_executor.len().max(at + 1), VecDeque::new);
+        self.by_executor[at].push_back(lease);
+        (lease, attempt)
+    }
+
+    /// Whether no test of this group is leased.
+    pub(super) fn is_free(&self, group: TestGroup) -> bool {
+        !self.groups.contains_key(&group)
+    }
+
+    /// Returns the executors that have had a withdrawn lease for which a group waits for at least this long.
+    pub(super) fn not_given_back(&mut self, now: Instant, patience: Duration) -> Vec<ExecutorId> {
+        let mut late = Vec::new();
+        for lease in self.groups.values() {
+            let Some(leased) = self.out.get_mut(lease).filter(|leased| !leased.live) else {
+                continue;
+            };
+            let (seen, waited) = leased.withdrawn.get_or_insert((now, Duration::ZERO));
+            *waited += now.saturating_duration_since(*seen).min(MAX_TICK);
+            *seen = now;
+            if *waited >= patience {
+                late.push(leased.executor);
+            }
+        }
+        late
+    }
+
+    /// Records that `lease` is one of several live leases of its test. `beside`: the only one so far, if it is live.
+    pub(super) fn add_copy(&mut self, index: Index, beside: Option<LeaseId>, lease: LeaseId) {
+        match (self.copies.get_mut(&index), beside) {
+            (Some(copies), _) => copies.push(lease),
+            (None, Some(beside)) => {
+                self.copies.insert(index, vec![beside, lease]);
+            }
+            (None, None) => {}
+        }
+    }
+
+    pub(super) fn get(&self, lease: LeaseId) -> Option<&Leased> {
+        self.out.get(&lease)
+    }
+
+    /// Returns the lease if this executor has it and has not answered it.
+    pub(super) fn held_by_mut(
+        &mut self,
+        executor: ExecutorId,
+        lease: LeaseId,
+    ) -> Option<&mut Leased> {
+        self.out
+            .get_mut(&lease)
+            .filter(|leased| leased.executor == executor)
+    }
+
+    /// Takes out a lease that its executor has answered. The flag is true if the lease was live and its test has no
+    /// other live lease.
+    pub(super) fn answered(
+        &mut self,
+        executor: ExecutorId,
+        lease: LeaseId,
+    ) -> Option<(Leased, bool)> {
+        let own = self.by_executor.get_mut(executor.0 as usize)?;
+        own.remove(own.binary_search(&lease).ok()?);
+        let leased = self.out.remove(&lease)?;
+        if let Some(group) = leased.group {
+            self.groups.remove(&group);
+        }
+        let was_last = leased.live && self.drop_live(lease, leased.index);
+        Some((leased, was_last))
+    }
+
+    /// Takes out all leases of an executor. Returns those that were live, oldest first, each with a flag that is true
+    /// if its test has no other live lease.
+    pub(super) fn lost(&mut self, executor: ExecutorId) -> Vec<(Leased, bool)> {
+        let had: Vec<LeaseId> = self.held_by(executor).map(|(lease, _)| lease).collect();
+        let lost = had
+            .into_iter()
+            .filter_map(|lease| self.answered(executor, lease));
+        lost.filter(|(leased, _)| leased.live).collect()
+    }
+
+    /// Marks a lease as no longer live: its result will not count. Returns `None` if it was not live before.
+    pub(super) fn withdraw(&mut self, lease: LeaseId) -> Option<Dropped> {
+        let leased = self.out.get_mut(&lease)?;
+        if !leased.live {
+            return None;
+        }
+        leased.live = false;
+        let index = leased.index;
+        let executor = leased.executor;
+        let was_last = self.drop_live(lease, index);
+        Some(Dropped { executor, was_last })
+    }
+
+    /// Counts a lease that is no longer live. Returns whether its test has no live lease left.
+    fn drop_live(&mut self, lease: LeaseId, index: Index) -> bool {
+        self.live -= 1;
+        let Some(copies) = self.copies.get_mut(&index) else {
+            return true;
+        };
+        copies.retain(|&copy| copy != lease);
+        let none = copies.is_empty();
+        if none {
+            self.copies.remove(&index);
+        }
+        none
+    }
+
+    /// Returns all live leases of a test; `lease` is one of them.
+    pub(super) fn copies_of(&self, index: Index, lease: LeaseId) -> Vec<LeaseId> {
+        self.copies
+            .get(&index)
+            .cloned()
+            .unwrap_or_else(|| vec![lease])
+    }
+
+    /// Returns the live leases of a test that has, or had, several. If one of them was just answered, these are the
+    /// others.
+    pub(super) fn other_copies(&self, index: Index) -> Vec<LeaseId> {
+        self.copies.get(&index).cloned().unwrap_or_default()
+    }
+
+    /// Returns another executor than this one on which the test runs, if it has copies.
+    pub(super) fn runs_elsewhere(&self, index: Index, than: ExecutorId) -> Option<ExecutorId> {
+        let mut copies = self
+            .copies
+            .get(&index)?
+            .iter()
+            .filter_map(|lease| self.out.get(lease));
+        copies
+            .find(|leased| leased.started.is_some() && leased.executor != than)
+            .map(|leased| leased.executor)
+    }
+
+    /// Returns the number of live leases of a test that has at least one.
+    pub(super) fn live_of(&self, index: Index) -> usize {
+        self.copies.get(&index).map_or(1, Vec::len)
+    }
+
+    /// Returns the number of live leases.
+    pub(super) fn live(&self) -> usize {
+        self.live
+    }
+
+    /// Returns the most recent lease.
+    pub(super) fn last(&self) -> LeaseId {
+        LeaseId(self.last)
+    }
+
+    /// Returns the live leases up to this one, oldest first.
+    pub(super) fn live_until(&self, last: LeaseId) -> impl Iterator<Item = (LeaseId, &Leased)> {
+        self.out
+            .range(..=last)
+            .map(|(&lease, leased)| (lease, leased))
+            .filter(|(_, leased)| leased.live)
+    }
+
+    /// Returns the leases of an executor, oldest first.
+    pub(super) fn held_by(&self, executor: ExecutorId) -> impl Iterator<Item = (LeaseId, &Leased)> {
+        let own = self
+            .by_executor
+            .get(executor.0 as usize)
+            .into_iter()
+            .flatten();
+        own.filter_map(|&lease| Some((lease, self.out.get(&lease)?)))
+    }
+
+    /// Counts an attempt: the test's next lease has a higher number.
+    pub(super) fn count_attempt(&mut self, index: Index, attempt: u32) {
+        let made = self.attempts.entry(index).or_default();
+        *made = (*made).max(attempt);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ALICE: ExecutorId = ExecutorId(0);
+    const BOB: ExecutorId = ExecutorId(1);
+
+    #[test]
+    fn a_test_has_no_lease_once_the_last_of_its_copies_is_gone() {
+        let mut leases = Leases::default();
+        let now = Instant::now();
+        let (first, _) = leases.add(now, ALICE, 7, None);
+        let (second, _) = leases.add(now, BOB, 7, None);
+        leases.add_copy(7, Some(first), second);
+        assert_eq!((leases.live(), leases.live_of(7)), (2, 2));
+        assert!(!leases.withdraw(first).unwrap().was_last);
+        assert!(leases.withdraw(first).is_none(), "it was withdrawn before");
+        let (leased, was_last) = leases.answered(BOB, second).unwrap();
+        assert!(leased.live && was_last);
+        assert_eq!(leases.live(), 0);
+        let (leased, was_last) = leases.answered(ALICE, first).unwrap();
+        assert!(
+            !leased.live && !was_last,
+            "a withdrawn lease decides nothing"
+        );
+    }
+
+    #[test]
+    fn a_group_is_free_once_the_lease_is_answered_and_not_when_it_is_withdrawn() {
+        let mut leases = Leases::default();
+        let now = Instant::now();
+        let group = TestGroup::named("db");
+        let (lease, _) = leases.add(now, ALICE, 7, Some(group));
+        let patience = MAX_TICK;
+        assert!(
+            leases.not_given_back(now, Duration::ZERO).is_empty(),
+            "it is live"
+        );
+        leases.withdraw(lease);
+        assert!(!leases.is_free(group) && leases.not_given_back(now, patience).is_empty());
+        assert_eq!(leases.not_given_back(now + patience, patience), [ALICE]);
+        leases.answered(ALICE, lease);
+        assert!(leases.is_free(group) && leases.is_free(TestGroup::named("other")));
+    }
+
+    #[test]
+    fn only_the_executor_that_has_a_lease_can_answer_it() {
+        let mut leases = Leases::default();
+        let now = Instant::now();
+        let (lease, _) = leases.add(now, ALICE, 0, None);
+        assert!(leases.answered(BOB, lease).is_none());
+        assert_eq!(leases.lost(ALICE).len(), 1);
+        assert!(leases.answered(ALICE, lease).is_none());
+    }
+
+    #[test]
+    fn attempts_are_counted_by_the_highest() {
+        let mut leases = Leases::default();
+        let now = Instant::now();
+        assert_eq!(leases.add(now, ALICE, 3, None).1, 1);
+        leases.count_attempt(3, 2);
+        leases.count_attempt(3, 1);
+        assert_eq!(leases.add(now, ALICE, 3, None).1, 3);
+    }
+}

@@ -1,0 +1,415 @@
+//! Executors that are lost or given up, and what becomes of their tests.
+//!
+//! Each death of an executor gives strikes to the tests that were running. A test with enough strikes is a *suspect*: a
+//! peer runs it only while it runs nothing else for this run. Only a death during such an *isolated* attempt is the test's
+//! own.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use flotilla_execution::executor::{Death, ExecutorId};
+use flotilla_messages::port::work::DRAINED;
+use flotilla_messages::{EventKind, InfraError, PeerNews, PeerPart, Place, Why};
+
+use super::SchedulerCore;
+use super::assign::taken_back;
+use super::effect::Effect;
+use super::executors::Executor;
+use super::leases::Leased;
+use super::table::Index;
+use crate::aggregator::AggregatorMsg;
+
+impl SchedulerCore {
+    /// Removes an executor. Returns it, and its live leases as [`Leases::lost`](super::Leases::lost) does.
+    fn remove(&mut self, executor: ExecutorId) -> Option<(Executor, Vec<(Leased, bool)>)> {
+        self.outbox.forget(executor);
+        Some((self.executors.remove(executor)?, self.leases.lost(executor)))
+    }
+
+    /// Excludes a peer from further tests in this run, and gives the tests that it has to others.
+    pub(super) fn quarantine(&mut self, peer: &str, why: &str, effects: &mut Vec<Effect>) {
+        if !self.executors.quarantine(peer) {
+            return;
+        }
+        let notice = format!("{peer} gets no more tests: {why}");
+        log::debug!("{notice}");
+        effects.push(Effect::notice(notice.clone()));
+        let part = PeerPart::Out {
+            reason: why.to_owned(),
+        };
+        effects.push(Effect::event(EventKind::Peer(PeerNews {
+            peer: peer.to_owned(),
+            part,
+        })));
+        for executor in self.executors.belonging_to(peer) {
+            effects.push(Effect::StopExecutor {
+                executor,
+                kill: true,
+            });
+            let Some((gone, had)) = self.remove(executor) else {
+                continue;
+            };
+            for (leased, was_last) in had.into_iter().rev() {
+                if self.reruns.has(leased.index) {
+                    self.end_reruns_of(leased.index, effects);
+                } else if was_last && !self.ending.has_begun() {
+                    self.requeue(
+                        &leased,
+                        taken_back(gone.place.clone(), "it gets no more tests"),
+                    );
+                }
+            }
+        }
+        self.last_lost = Some(notice);
+    }
+
+    /// Takes back up to this many tests that the executor has not started, the last ones first.
+    pub(super) fn take_back(&mut self, executor: ExecutorId, max: usize, why: &str) {
+        if max == 0 {
+            return;
+        }
+        // Last first, since each is put at the front of the queue.
+        for lease in self
+            .movable(executor, self.leases.last())
+            .into_iter()
+            .rev()
+            .take(max)
+        {
+            let Some(&Leased { index, .. }) = self.leases.get(lease) else {
+                continue;
+            };
+            if self.withdraw(lease) && !self.ending.has_begun() {
+                self.put_back(index, taken_back(self.executors.place(executor), why));
+            }
+        }
+    }
+
+    /// Gives the tests of an executor to others. Without a `death`, the loss says nothing about them.
+    pub(super) fn lost(
+        &mut self,
+        now: Instant,
+        executor: ExecutorId,
+        death: Option<Death>,
+        reason: &str,
+        effects: &mut Vec<Effect>,
+    ) {
+        let Some((gone, had)) = self.remove(executor) else {
+            return;
+        };
+        log::debug!(
+            "{executor:?} is lost with {} leases (death: {death:?}): {reason}",
+            had.len()
+        );
+        self.absences.begin(now);
+        if let Some(death) = death {
+            let place = &gone.place;
+            let running = running(&gone, &had);
+            self.strikes.add(
+                now,
+                Incident {
+                    death,
+                    place,
+                    reason,
+                    running,
+                    isolated: gone.isolated,
+                },
+            );
+        }
+        let mut moved = 0;
+        // Last first, since each is put at the front of the queue.
+        for (leased, was_last) in had.into_iter().rev() {
+            let index = leased.index;
+            if leased.started.is_some() {
+                let runs_on = self
+                    .leases
+                    .runs_elsewhere(index, executor)
+                    .map(|other| self.executors.place(other));
+                effects.push(Effect::Tell(AggregatorMsg::Left {
+                    test: self.table.id(index),
+                    runs_on,
+                }));
+            }
+            if self.table.is_done(index) {
+                // A result released in this loop was one failure too many, and so ended all reruns, including this
+                // test's.
+            } else if self.confirmations.has(index) {
+                // The confirmation is lost, so the peer's result counts.
+                self.release(index, effects);
+            } else if self.reruns.has(index)
+                && death.is_some()
+                && self.strikes.exhausted(index).is_some()
+            {
+                // The test keeps killing executors, but it has failed before, and that failure is a verdict.
+                self.end_reruns_of(index, effects);
+            } else if self.reruns.has(index) {
+                moved += 1;
+                self.leases.count_attempt(index, leased.attempt);
+                self.reruns.put_back(index);
+            } else if was_last && !self.ending.has_begun() && !self.give_up_suspect(index, effects)
+            {
+                // No copy of the test runs elsewhere, so it needs another lease.
+                moved += 1;
+                let why = Why::Lost {
+                    at: gone.place.clone(),
+                    reason: reason.to_owned(),
+                };
+                self.requeue(&leased, why);
+            }
+        }
+        self.release_unconfirmable(effects);
+        if self.executors.is_empty() && !self.reruns.is_empty() {
+            effects.push(Effect::notice(format!("no more reruns: {reason}")));
+            self.end_reruns(effects);
+        }
+        if let Place::Peer(peer) = &gone.place
+            && !self.ending.has_begun()
+        {
+            effects.push(loss_notice(peer, reason, moved));
+        }
+        self.last_lost = Some(reason.to_owned());
+    }
+
+    /// Whether this executor may run this test now, as far as the test's strikes are concerned.
+    ///
+    /// This machine runs suspects like any test, as it would without peers. A peer runs them last, one at a time.
+    pub(super) fn may_risk(&self, now: Instant, id: ExecutorId, index: Index) -> bool {
+        if !self.needs_isolation(id, index) {
+            return true;
+        }
+        let is_untried = |(id, executor): (ExecutorId, &Executor)| {
+            executor.is_usable()
+                && !self.strikes.died_on(index, &executor.place)
+                && !self.was_unable_to(id, index)
+        };
+        let Some(executor) = self
+            .executors
+            .get(id)
+            .filter(|executor| executor.leased == 0)
+        else {
+            return false;
+        };
+        // A peer on which the test has died is tried again only if no other is left: the fault may be that peer's.
+        self.table.waiting() == 0
+            && self.strikes.is_due(now, index)
+            && (is_untried((id, executor)) || !self.executors.iter().any(is_untried))
+    }
+
+    /// Whether this executor may run nothing beside this test.
+    pub(super) fn needs_isolation(&self, id: ExecutorId, index: Index) -> bool {
+        self.strikes.is_suspect(index) && !self.executors.is_local(id)
+    }
+
+    /// Gives up a test that is neither queued nor leased, if it is a suspect that nobody is left to try. Returns whether
+    /// it did.
+    pub(super) fn give_up_suspect(&self, index: Index, effects: &mut Vec<Effect>) -> bool {
+        if self.executors.has_local() {
+            return false;
+        }
+        let Some(reason) = self.strikes.exhausted(index) else {
+            return false;
+        };
+        effects.push(self.given_up(index, reason));
+        true
+    }
+
+    /// Returns the report of a test that stays without a verdict.
+    pub(super) fn given_up(&self, index: Index, reason: String) -> Effect {
+        log::debug!("{:?} is given up: {reason}", self.table.id(index));
+        Effect::Tell(AggregatorMsg::GivenUp(InfraError {
+            test: self.table.id(index),
+            reason,
+        }))
+    }
+}
+
+/// Tells the user that a peer is gone, and how many of its tests will run elsewhere.
+fn loss_notice(peer: &str, reason: &str, moved: usize) -> Effect {
+    let what = if reason == DRAINED {
+        format!("{peer} has left")
+    } else {
+        format!("lost {peer}")
+    };
+    Effect::notice(match moved {
+        0 => format!("{what}: {reason}"),
+        1 => format!("{what}: {reason}; its test will run elsewhere"),
+        _ => format!("{what}: {reason}; its {moved} tests will run elsewhere"),
+    })
+}
+
+/// Returns the tests that an executor was running. Starts are reported with a delay, so the first leases fill the
+/// slots that seem to be free.
+fn running(executor: &Executor, had: &[(Leased, bool)]) -> Vec<Index> {
+    let (started, waiting): (Vec<&Leased>, _) = had
+        .iter()
+        .map(|(leased, _)| leased)
+        .partition(|leased| leased.started.is_some());
+    let count = started.len().max(executor.slots());
+    started
+        .into_iter()
+        .chain(waiting)
+        .take(count)
+        .map(|leased| leased.index)
+        .collect()
+}
+
+/// The strikes that make a test a suspect: two deaths of job processes, or six of daemons, which people kill far more often
+/// than tests do.
+const SUSPECT_STRIKES: u32 = 6;
+const JOB_DEATH_STRIKES: u32 = 3;
+const DAEMON_DEATH_STRIKES: u32 = 1;
+/// Connections that break within this time of one another may have a common cause.
+const COMMON_CAUSE_WINDOW: Duration = Duration::from_secs(3);
+/// The pause after the first isolated attempt that died. It doubles each time, up to 32 s.
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+
+/// The evidence against tests.
+pub(super) struct Strikes {
+    /// The number of isolated attempts that a suspect gets.
+    retries: u32,
+    tests: BTreeMap<Index, StrikeRecord>,
+    last_break: Option<Break>,
+    /// Tests that no longer go to peers while tests run on this machine.
+    kept_local: BTreeSet<Index>,
+}
+
+#[derive(Default)]
+struct StrikeRecord {
+    strikes: u32,
+    /// Where isolated attempts died.
+    isolated: Vec<Place>,
+    not_before: Option<Instant>,
+    /// The place and the reason of the last death.
+    last: String,
+}
+
+/// A connection that broke.
+struct Break {
+    at: Instant,
+    running: Vec<Index>,
+    /// Whether `running` got strikes for it.
+    counted: bool,
+}
+
+/// The death of an executor.
+struct Incident<'a> {
+    death: Death,
+    place: &'a Place,
+    reason: &'a str,
+    running: Vec<Index>,
+    /// Whether the executor ran a suspect, and nothing else.
+    isolated: bool,
+}
+
+impl Strikes {
+    pub(super) fn new(retries: u32) -> Self {
+        Self {
+            retries,
+            tests: BTreeMap::new(),
+            last_break: None,
+            kept_local: BTreeSet::new(),
+        }
+    }
+
+    /// Records a death.
+    fn add(&mut self, now: Instant, incident: Incident<'_>) {
+        let Incident {
+            death,
+            place,
+            reason,
+            running,
+            isolated,
+        } = incident;
+        if death == Death::Daemon && !isolated && self.broke_together(now, &running) {
+            log::debug!("no test gets strikes: another connection broke at the same time");
+            return;
+        }
+        for index in running {
+            let record = self.tests.entry(index).or_default();
+            record.strikes += if death == Death::JobProcess {
+                JOB_DEATH_STRIKES
+            } else {
+                DAEMON_DEATH_STRIKES
+            };
+            record.last = format!("{}: {reason}", place.peer().unwrap_or("this machine"));
+            log::debug!(
+                "test {index} of the listing has {} strikes (isolated: {isolated})",
+                record.strikes
+            );
+            if isolated {
+                record.not_before = Some(now + FIRST_PAUSE * (1 << record.isolated.len().min(5)));
+                record.isolated.push(place.clone());
+            }
+        }
+    }
+
+    /// Records a broken connection. If another one has just broken with other tests, no test explains both: takes the
+    /// strikes for that one back, and returns true.
+    fn broke_together(&mut self, now: Instant, running: &[Index]) -> bool {
+        let other = self.last_break.take().filter(|last| {
+            now.saturating_duration_since(last.at) < COMMON_CAUSE_WINDOW
+                && !last.running.iter().any(|index| running.contains(index))
+        });
+        if let Some(Break {
+            counted: true,
+            running,
+            ..
+        }) = &other
+        {
+            for index in running {
+                self.tests.entry(*index).or_default().strikes -= DAEMON_DEATH_STRIKES;
+            }
+        }
+        self.last_break = Some(Break {
+            at: now,
+            running: running.to_vec(),
+            counted: other.is_none(),
+        });
+        other.is_some()
+    }
+
+    fn suspect(&self, index: Index) -> Option<&StrikeRecord> {
+        self.tests
+            .get(&index)
+            .filter(|record| record.strikes >= SUSPECT_STRIKES)
+    }
+
+    pub(super) fn is_suspect(&self, index: Index) -> bool {
+        self.suspect(index).is_some()
+    }
+
+    /// Whether a suspect may have another isolated attempt now.
+    fn is_due(&self, now: Instant, index: Index) -> bool {
+        self.suspect(index).is_some_and(|record| {
+            record.isolated.len() < self.retries as usize
+                && record.not_before.is_none_or(|due| due <= now)
+        })
+    }
+
+    /// Whether an isolated attempt at this test died at this place.
+    fn died_on(&self, index: Index, place: &Place) -> bool {
+        self.suspect(index)
+            .is_some_and(|record| record.isolated.contains(place))
+    }
+
+    /// Returns what was seen of a suspect, once it has had all its isolated attempts.
+    pub(super) fn exhausted(&self, index: Index) -> Option<String> {
+        let record = self
+            .suspect(index)
+            .filter(|record| record.isolated.len() >= self.retries as usize)?;
+        let when = match record.isolated.len() {
+            0 => "repeatedly while it ran".to_owned(),
+            1 => "once while it ran alone".to_owned(),
+            times => format!("{times} times while it ran alone"),
+        };
+        Some(format!("its executor died {when}, last on {}", record.last))
+    }
+
+    /// Keeps the test off peers from now on.
+    pub(super) fn keep_local(&mut self, index: Index) {
+        self.kept_local.insert(index);
+    }
+
+    pub(super) fn is_kept_local(&self, index: Index) -> bool {
+        self.kept_local.contains(&index)
+    }
+}

@@ -1,0 +1,314 @@
+//! Work for idle executors near the end, when no test waits for them. They take over tests that others have not
+//! started, and run a second copy of tests that are late elsewhere. The first result counts.
+//!
+//! A test of a group gets no copy, since only one test of the group may run at a time. It has to wait until the executor
+//! that has it has handed it back.
+
+use std::collections::{BTreeMap, BinaryHeap};
+use std::time::{Duration, Instant};
+
+use flotilla_execution::executor::{ExecutorId, LeaseId};
+use flotilla_messages::{Place, Why};
+
+use super::SchedulerCore;
+use super::assign::taken_back;
+use super::effect::Effect;
+use super::executors::Executor;
+use super::leases::Leased;
+use super::table::Index;
+
+/// A test that would start within this many seconds stays where it is: moving it costs a round trip, and the event of
+/// its start may already be on its way.
+const MIN_WAIT_TO_MOVE: f64 = 0.1;
+/// A test is late if it has been running, or waiting to run, for this many times its expected length ...
+const LATE_FACTOR: f64 = 3.0;
+/// ... and for at least this many seconds ...
+const MIN_LATENESS: f64 = 1.0;
+/// ... or for this many seconds, if no test has finished yet.
+const LATE_UNMEASURED: f64 = 10.0;
+/// Factor on these limits for each further copy of the test that is leased.
+const PATIENCE_GROWTH: f64 = 4.0;
+/// Maximum number of live leases of one test. This machine may run one more, so that the run ends whatever peers do.
+const MAX_COPIES: usize = 3;
+
+/// The most tests that one sweep moves, and the most that it copies, so that no input takes long.
+const MAX_PER_SWEEP: u64 = 2048;
+/// A peer that has not given back a test for this long is given up: the group would wait for ever.
+const HAND_BACK_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The seconds that an idle executor needs for a typical test, and its number.
+type Idle = (f64, ExecutorId);
+
+impl SchedulerCore {
+    /// Finds work for idle executors. Leases after `last_sent` are not sent yet, and stay. `look_for_late`: time has
+    /// passed or an executor is suspected, so late tests are copied too.
+    pub(super) fn relieve(&mut self, now: Instant, last_sent: LeaseId, look_for_late: bool) {
+        // An executor that is idle after `assign` could get none of the waiting tests, if there are any.
+        if self.executors.len() < 2 || self.leases.live() == 0 {
+            return;
+        }
+        let typical = self.typical.seconds();
+        let mut idle: Vec<Idle> = self
+            .executors
+            .iter()
+            .filter(|(_, executor)| executor.is_idle())
+            .map(|(id, executor)| (executor.slots() as f64 / executor.rate(now, typical), id))
+            .collect();
+        if idle.is_empty() {
+            return;
+        }
+        idle.sort_by(|a, b| a.0.total_cmp(&b.0).then(a.1.cmp(&b.1)));
+        self.take_over(now, last_sent, &idle);
+        if look_for_late {
+            self.copy_late(now, last_sent, &idle);
+        }
+    }
+
+    /// Lets idle executors take over tests that others would start much later, the last ones first.
+    fn take_over(&mut self, now: Instant, last_sent: LeaseId, idle: &[Idle]) {
+        let typical = self.typical.seconds();
+        // The bits of positive numbers are in the same order as the numbers.
+        let by_wait = |(id, executor): (ExecutorId, &Executor)| {
+            let wait = executor.wait(executor.rate(now, typical));
+            (wait >= MIN_WAIT_TO_MOVE).then_some((wait.to_bits(), id))
+        };
+        // The victim is always the executor whose queue is longest in seconds. It is ranked anew after each move.
+        let mut victims: BinaryHeap<_> = self.executors.iter().filter_map(by_wait).collect();
+        let mut movable = BTreeMap::new();
+        let before = self.leases.last().0;
+        // The fastest thieves choose first, and each takes tests until it is no longer idle.
+        for &(length, thief) in idle {
+            while self.executors.get(thief).is_some_and(Executor::is_idle) {
+                let Some((wait, victim)) = victims.pop() else {
+                    return;
+                };
+                let leases = movable
+                    .entry(victim)
+                    .or_insert_with(|| self.movable(victim, last_sent));
+                let (Some(lease), Some(busy)) = (leases.pop(), self.executors.get(victim)) else {
+                    continue;
+                };
+                let ends_there =
+                    f64::from_bits(wait) + busy.slots() as f64 / busy.rate(now, typical);
+                // A move pays only if the thief ends the test before the victim would. If it does not pay for this thief,
+                // it pays for none: the remaining thieves are slower, and the remaining victims less busy.
+                if length > ends_there || self.leases.last().0 - before >= MAX_PER_SWEEP {
+                    return;
+                }
+                self.move_to(now, thief, lease);
+                if let Some(busy) = self.executors.get(victim)
+                    && let Some(ranked) = by_wait((victim, busy))
+                {
+                    victims.push(ranked);
+                }
+            }
+        }
+    }
+
+    /// Returns the leases that others may take over from an executor, oldest first.
+    pub(super) fn movable(&self, executor: ExecutorId, last_sent: LeaseId) -> Vec<LeaseId> {
+        let waits = |leased: &Leased| {
+            leased.live && leased.started.is_none() && !self.is_checked(leased.index)
+        };
+        let movable = self
+            .leases
+            .held_by(executor)
+            .filter(|&(lease, leased)| lease <= last_sent && waits(leased));
+        movable.map(|(lease, _)| lease).collect()
+    }
+
+    /// Moves the test of a lease to another executor, if that one may run it.
+    fn move_to(&mut self, now: Instant, thief: ExecutorId, lease: LeaseId) {
+        let Some(leased) = self.leases.get(lease) else {
+            return;
+        };
+        let index = leased.index;
+        let victim = leased.executor;
+        if self.table.constraint(index).group.is_some() {
+            if let Some(index) = self.hand_back(lease, |from| Why::TakenOver { from }) {
+                self.table.put_back(index);
+            }
+        } else if self.may_run(thief, index) && self.withdraw(lease) {
+            let from = self.executors.place(victim);
+            self.lease(now, thief, index, Why::TakenOver { from });
+        }
+    }
+
+    /// Lets idle executors run copies of tests that are late elsewhere, the latest first. A test that has not even
+    /// started is withdrawn from the other executor.
+    fn copy_late(&mut self, now: Instant, last_sent: LeaseId, idle: &[Idle]) {
+        let mut late: Vec<(f64, LeaseId)> = self
+            .leases
+            .live_until(last_sent)
+            .filter(|(_, leased)| !self.is_checked(leased.index))
+            .filter_map(|(lease, leased)| Some((self.lateness(now, leased)?, lease)))
+            .collect();
+        late.sort_by(|a, b| b.0.total_cmp(&a.0));
+        let mut still_idle = idle;
+        let before = self.leases.last().0;
+        for (_, lease) in late {
+            // Executors that earlier copies have filled are dropped from the front, so that they are not searched again.
+            while let [(_, first), rest @ ..] = still_idle
+                && !self.executors.get(*first).is_some_and(Executor::is_idle)
+            {
+                still_idle = rest;
+            }
+            if self.leases.last().0 - before >= MAX_PER_SWEEP {
+                return;
+            }
+            let Some(leased) = self.leases.get(lease) else {
+                continue;
+            };
+            let Leased {
+                index,
+                attempt,
+                executor: at,
+                started,
+                ..
+            } = *leased;
+            let begun = started.is_some();
+            let since = started.unwrap_or(leased.since);
+            if self.table.constraint(index).group.is_some() {
+                self.bring_home(lease, idle);
+                continue;
+            }
+            let Some(id) = self.executor_for_copy(now, lease, index, still_idle) else {
+                continue;
+            };
+            // A test that has begun keeps running there, since it may still finish first.
+            if !begun {
+                self.withdraw(lease);
+            }
+            self.leases.count_attempt(index, attempt);
+            let at = self.executors.place(at);
+            let why = if begun {
+                Why::Late {
+                    at,
+                    since: now.saturating_duration_since(since),
+                }
+            } else {
+                taken_back(at, "it did not start the test in time")
+            };
+            let copy = self.lease(now, id, index, why);
+            self.leases.add_copy(index, begun.then_some(lease), copy);
+        }
+    }
+
+    /// Takes a test of a group back from a peer on which it is late, if this machine is idle. From then on it runs only
+    /// here, so that it is not moved again and again.
+    fn bring_home(&mut self, lease: LeaseId, idle: &[Idle]) {
+        let is_local = |id| self.executors.get(id).is_some_and(Executor::is_local);
+        let at_peer = self
+            .leases
+            .get(lease)
+            .is_some_and(|leased| !is_local(leased.executor));
+        if at_peer
+            && idle.iter().any(|&(_, id)| is_local(id))
+            && let Some(index) = self.hand_back(lease, |from| taken_back(from, "it is late there"))
+        {
+            self.strikes.keep_local(index);
+            self.refusals.wait(index);
+        }
+    }
+
+    /// Returns the idle executor that should run another copy of a test, if all its copies are late and `lease` is the
+    /// newest.
+    fn executor_for_copy(
+        &self,
+        now: Instant,
+        lease: LeaseId,
+        index: Index,
+        idle: &[Idle],
+    ) -> Option<ExecutorId> {
+        let copies = self.leases.copies_of(index, lease);
+        let is_late = |copy| {
+            self.leases
+                .get(copy)
+                .is_some_and(|leased| self.lateness(now, leased).is_some())
+        };
+        if copies
+            .iter()
+            .any(|&copy| copy != lease && (copy > lease || !is_late(copy)))
+        {
+            return None;
+        }
+        let has_it = |id| {
+            copies.iter().any(|&copy| {
+                self.leases
+                    .get(copy)
+                    .is_some_and(|leased| leased.executor == id)
+            })
+        };
+        let may = |&id: &ExecutorId| {
+            let Some(executor) = self.executors.get(id) else {
+                return false;
+            };
+            let few = copies.len() < MAX_COPIES || executor.is_local();
+            few && !has_it(id) && executor.is_idle() && self.may_run(id, index)
+        };
+        idle.iter().map(|&(_, id)| id).find(may)
+    }
+
+    /// Returns by how many seconds this lease is late; `None` if it is not late.
+    fn lateness(&self, now: Instant, leased: &Leased) -> Option<f64> {
+        let executor = self.executors.get(leased.executor)?;
+        let elapsed = now
+            .saturating_duration_since(leased.started.unwrap_or(leased.since))
+            .as_secs_f64();
+        if elapsed <= MIN_LATENESS && !executor.suspected {
+            return None;
+        }
+        let typical = self.typical.seconds();
+        let expected = if self.typical.is_measured() {
+            (LATE_FACTOR * self.table.length(leased.index).seconds(typical)).max(MIN_LATENESS)
+        } else {
+            LATE_UNMEASURED
+        };
+        // A test that has not started is not to blame for the queue ahead of it.
+        let ahead = if leased.started.is_some() {
+            0.0
+        } else {
+            executor.wait(executor.rate(now, typical))
+        };
+        // Each copy makes the next one wait longer, so that a test that is simply slow does not fill all idle executors.
+        // A test of a group is moved instead of copied, which loses the time that it has run: that counts as one copy.
+        let is_moved = self.table.constraint(leased.index).group.is_some();
+        let others = self.leases.live_of(leased.index) - 1 + usize::from(is_moved);
+        let patience = (expected + ahead) * PATIENCE_GROWTH.powi(others as i32);
+        let late = elapsed - if executor.suspected { 0.0 } else { patience };
+        (late > 0.0).then_some(late)
+    }
+
+    fn may_run(&self, id: ExecutorId, index: Index) -> bool {
+        self.is_allowed(id, index)
+            && !self.was_unable_to(id, index)
+            && !self.needs_isolation(id, index)
+    }
+
+    /// Withdraws the lease of a test, which the caller has to queue. Returns `None` if the lease was not live.
+    fn hand_back(&mut self, lease: LeaseId, why: impl FnOnce(Place) -> Why) -> Option<Index> {
+        let leased = self.leases.get(lease)?;
+        let index = leased.index;
+        let executor = leased.executor;
+        let begun = leased.started.map(|_| leased.attempt);
+        if !self.withdraw(lease) {
+            return None;
+        }
+        let why = why(self.executors.place(executor));
+        log::debug!("{:?} is to be handed back: {why:?}", self.table.id(index));
+        self.reasons.insert(index, why);
+        if let Some(attempt) = begun {
+            self.leases.count_attempt(index, attempt);
+        }
+        Some(index)
+    }
+
+    /// Gives up peers that do not give back tests of groups.
+    pub(super) fn give_up_holders(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        for executor in self.leases.not_given_back(now, HAND_BACK_TIMEOUT) {
+            if let Place::Peer(peer) = self.executors.place(executor) {
+                self.quarantine(&peer, "it does not end a test that was withdrawn", effects);
+            }
+        }
+    }
+}

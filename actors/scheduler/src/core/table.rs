@@ -1,0 +1,482 @@
+//! The tests of a run, how long they are expected to take, and the queues in which they wait. A test takes thirteen
+//! bytes, since a run can have a million.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use flotilla_messages::{CaseId, Entry, TestGroup};
+
+/// A test's position in the table, from 0.
+pub(super) type Index = u32;
+
+const HEAVY: u8 = 1;
+const DONE: u8 = 2;
+/// The bits from this one up contain the [`Length`].
+const LENGTH_SHIFT: u32 = 2;
+
+/// All tests found so far, and the queues of those that wait.
+pub(super) struct Table {
+    ids: Vec<u64>,
+    flags: Vec<u8>,
+    /// The groups of the tests that have one.
+    groups: BTreeMap<Index, TestGroup>,
+    /// The tests that are serial.
+    serial: BTreeSet<Index>,
+    /// Tests that were leased and put back, except those with a constraint.
+    again: VecDeque<Index>,
+    /// Tests that cannot run beside some others, by what keeps them apart. They start as early as possible.
+    constrained: BTreeMap<Constraint, VecDeque<Index>>,
+    /// All other tests, by their length.
+    plain: [VecDeque<Index>; Length::COUNT],
+    /// One bit for each queue in `plain`: set if the queue is not empty.
+    filled: u64,
+    /// The number of tests in all queues.
+    waiting: usize,
+    /// The number of tests that have their verdict.
+    done: usize,
+    /// True if tests start in the order in which they were found.
+    in_order: bool,
+}
+
+impl Table {
+    /// Creates an empty table. With `in_order`, tests start in the order in which they are found, whatever their length.
+    pub(super) fn new(in_order: bool) -> Self {
+        Self {
+            ids: Vec::new(),
+            flags: Vec::new(),
+            groups: BTreeMap::new(),
+            serial: BTreeSet::new(),
+            again: VecDeque::new(),
+            constrained: BTreeMap::new(),
+            plain: [const { VecDeque::new() }; Length::COUNT],
+            filled: 0,
+            waiting: 0,
+            done: 0,
+            in_order,
+        }
+    }
+
+    /// Adds a test that was found, with its expected duration, and queues it.
+    pub(super) fn add(&mut self, entry: Entry, expected: Option<Duration>) {
+        // Memory cannot hold 2^32 tests.
+        let Ok(index) = Index::try_from(self.ids.len()) else {
+            return;
+        };
+        let length = if self.in_order {
+            Length::new(None, false)
+        } else {
+            Length::new(expected, entry.slow)
+        };
+        self.ids.push(entry.id.0);
+        self.flags
+            .push(if entry.heavy { HEAVY } else { 0 } | length.0 << LENGTH_SHIFT);
+        if let Some(group) = entry.group {
+            self.groups.insert(index, group);
+        }
+        if entry.serial {
+            self.serial.insert(index);
+        }
+        self.waiting += 1;
+        let constraint = self.constraint(index);
+        if constraint.serial {
+            // Longest first: many of them may run side by side.
+            let flags = &self.flags;
+            let queue = self.constrained.entry(constraint).or_default();
+            let is_before = |other: &Index| {
+                flags
+                    .get(*other as usize)
+                    .is_some_and(|it| it >> LENGTH_SHIFT >= length.0)
+            };
+            queue.insert(queue.partition_point(is_before), index);
+        } else if !constraint.is_unconstrained() {
+            self.constrained
+                .entry(constraint)
+                .or_default()
+                .push_back(index);
+        } else if let Some(queue) = self.plain.get_mut(usize::from(length.0)) {
+            queue.push_back(index);
+            self.filled |= 1 << length.0;
+        }
+    }
+
+    /// Takes out the test to start next: one with a constraint that `may` run now, then one that was put back, then the
+    /// longest. If tests keep their order, one with a constraint comes first only if it was found first.
+    pub(super) fn next(&mut self, may: impl Fn(Constraint) -> bool) -> Option<Index> {
+        let constraint = self.next_constraint(may);
+        let constrained =
+            constraint.and_then(|constraint| self.constrained.get_mut(&constraint)?.pop_front());
+        let next = constrained
+            .or_else(|| self.again.pop_front())
+            .or_else(|| self.longest())?;
+        self.waiting -= 1;
+        Some(next)
+    }
+
+    /// Returns the constraint of the test to start next, if it has one: that of the longest queue whose tests `may` run now.
+    fn next_constraint(&self, may: impl Fn(Constraint) -> bool) -> Option<Constraint> {
+        let queues = self
+            .constrained
+            .iter()
+            .filter(|(constraint, queue)| !queue.is_empty() && may(**constraint));
+        if !self.in_order {
+            return queues
+                .max_by_key(|(_, queue)| queue.len())
+                .map(|(constraint, _)| *constraint);
+        }
+        let (first, constraint) = queues
+            .filter_map(|(constraint, queue)| Some((queue.front()?, constraint)))
+            .min()?;
+        let mut plain = self.plain.iter().filter_map(VecDeque::front);
+        plain.all(|plain| first < plain).then_some(*constraint)
+    }
+
+    /// Whether tests start in the order in which they were found.
+    pub(super) fn keeps_order(&self) -> bool {
+        self.in_order
+    }
+
+    /// Whether a test with a constraint waits that `may` run now.
+    pub(super) fn has_constrained(&self, may: impl Fn(Constraint) -> bool) -> bool {
+        self.constrained
+            .iter()
+            .any(|(constraint, queue)| !queue.is_empty() && may(*constraint))
+    }
+
+    /// Returns the number of waiting tests without those that have to wait for others of their group.
+    pub(super) fn ready(&self, is_free: impl Fn(TestGroup) -> bool) -> usize {
+        let later = |(constraint, queue): (&Constraint, &VecDeque<Index>)| match constraint.group {
+            Some(group) => queue.len() - usize::from(is_free(group) && !queue.is_empty()),
+            None => 0,
+        };
+        self.waiting - self.constrained.iter().map(later).sum::<usize>()
+    }
+
+    /// Returns, for each queue with tests, their constraint, the length of the first, and how many could run at once.
+    pub(super) fn queues(&self) -> impl Iterator<Item = (Constraint, Length, usize)> {
+        self.plain
+            .iter()
+            .chain([&self.again])
+            .chain(self.constrained.values())
+            .filter_map(|queue| {
+                let first = *queue.front()?;
+                let constraint = self.constraint(first);
+                Some((
+                    constraint,
+                    self.length(first),
+                    if constraint.group.is_some() {
+                        1
+                    } else {
+                        queue.len()
+                    },
+                ))
+            })
+    }
+
+    fn longest(&mut self) -> Option<Index> {
+        let length = self.filled.checked_ilog2()?;
+        let queue = self.plain.get_mut(length as usize)?;
+        let index = queue.pop_front();
+        if queue.is_empty() {
+            self.filled &= !(1 << length);
+        }
+        index
+    }
+
+    /// Puts a test back in its queue, ahead of all others.
+    pub(super) fn put_back(&mut self, index: Index) {
+        self.waiting += 1;
+        let constraint = self.constraint(index);
+        let queue = if constraint.is_unconstrained() {
+            &mut self.again
+        } else {
+            self.constrained.entry(constraint).or_default()
+        };
+        queue.push_front(index);
+    }
+
+    /// Returns what keeps the test from running beside others.
+    pub(super) fn constraint(&self, index: Index) -> Constraint {
+        Constraint {
+            heavy: self.flag(index, HEAVY),
+            serial: self.serial.contains(&index),
+            group: self.groups.get(&index).copied(),
+        }
+    }
+
+    pub(super) fn id(&self, index: Index) -> CaseId {
+        CaseId(self.ids.get(index as usize).copied().unwrap_or(u64::MAX))
+    }
+
+    pub(super) fn is_done(&self, index: Index) -> bool {
+        self.flag(index, DONE)
+    }
+
+    /// Returns the expected length of the test.
+    pub(super) fn length(&self, index: Index) -> Length {
+        Length(self.flags.get(index as usize).copied().unwrap_or_default() >> LENGTH_SHIFT)
+    }
+
+    /// Records that the test has its verdict.
+    pub(super) fn set_done(&mut self, index: Index) {
+        if let Some(flags) = self.flags.get_mut(index as usize) {
+            self.done += usize::from(*flags & DONE == 0);
+            *flags |= DONE;
+        }
+    }
+
+    /// Returns the number of tests found so far.
+    pub(super) fn len(&self) -> u64 {
+        self.ids.len() as u64
+    }
+
+    /// Returns the tests that have no verdict, in the order in which they were found.
+    pub(super) fn without_verdict(&self) -> Vec<CaseId> {
+        if self.done == self.ids.len() {
+            return Vec::new();
+        }
+        let undone = self
+            .ids
+            .iter()
+            .zip(&self.flags)
+            .filter(|(_, flags)| **flags & DONE == 0);
+        undone.map(|(id, _)| CaseId(*id)).collect()
+    }
+
+    /// Returns the number of waiting tests.
+    pub(super) fn waiting(&self) -> usize {
+        self.waiting
+    }
+
+    fn flag(&self, index: Index, flag: u8) -> bool {
+        self.flags
+            .get(index as usize)
+            .is_some_and(|flags| flags & flag != 0)
+    }
+}
+
+/// Which tests must not run while this one does: of HEAVY tests, only a few run at a time on one machine; of serial tests,
+/// only one in a network namespace; of the tests of a group, only one in the whole run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Constraint {
+    pub(super) heavy: bool,
+    pub(super) serial: bool,
+    pub(super) group: Option<TestGroup>,
+}
+
+impl Constraint {
+    /// Whether a machine runs about one such test at a time, however many slots it has.
+    pub(super) fn runs_singly(self) -> bool {
+        self.heavy || self.serial
+    }
+
+    /// Whether the test may run beside any others.
+    pub(super) fn is_unconstrained(self) -> bool {
+        self == Self::default()
+    }
+}
+
+/// A test's expected length: a power of the cube root of two in milliseconds, or unknown. Tests with a larger length
+/// start first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Length(u8);
+
+/// Number of steps for one doubling.
+const STEPS: f64 = 3.0;
+/// The step of all lengths from 2^(61/3) ms (22 minutes) up.
+const MAX_STEP: u8 = 61;
+/// The rank of an unknown length, just below the step that contains 100 ms: 3 log2(100), rounded down. Such tests start
+/// before those of less than 2^(19/3) = 81 ms.
+const UNKNOWN: u8 = 19;
+/// The rank of an unknown length of a test marked SLOW.
+const SLOW: u8 = 63;
+/// How many times longer than other tests a SLOW test of unknown length is assumed to take.
+const SLOW_FACTOR: f64 = 10.0;
+
+impl Length {
+    /// The number of different lengths.
+    const COUNT: usize = 64;
+
+    /// Returns the length of a test with this expected duration, if that is known.
+    pub(super) fn new(expected: Option<Duration>, slow: bool) -> Self {
+        let Some(expected) = expected else {
+            return Self(if slow { SLOW } else { UNKNOWN });
+        };
+        let millis = (expected.as_secs_f64() * 1000.0).max(1.0);
+        let step = (STEPS * millis.log2()).min(f64::from(MAX_STEP)) as u8;
+        Self(if step < UNKNOWN { step } else { step + 1 })
+    }
+
+    /// Returns the length in seconds, if it is known.
+    pub(super) fn known(self) -> Option<f64> {
+        (!matches!(self.0, UNKNOWN | SLOW)).then(|| self.seconds(0.0))
+    }
+
+    /// Returns the length in seconds, where a test of unknown length takes `typical` seconds.
+    pub(super) fn seconds(self, typical: f64) -> f64 {
+        match self.0 {
+            UNKNOWN => typical,
+            SLOW => typical * SLOW_FACTOR,
+            rank => {
+                let step = if rank < UNKNOWN { rank } else { rank - 1 };
+                ((f64::from(step) + 0.5) / STEPS).exp2() / 1000.0
+            }
+        }
+    }
+}
+
+/// The time that a test of unknown length takes: a moving mean of the tests that ended last.
+#[derive(Default)]
+pub(super) struct TypicalLength {
+    mean: f64,
+    samples: u32,
+}
+
+/// The mean covers about this many tests.
+const TYPICAL_SAMPLES: u32 = 256;
+
+impl TypicalLength {
+    /// Returns the typical length in seconds; 1 while no test has ended.
+    pub(super) fn seconds(&self) -> f64 {
+        if self.is_measured() { self.mean } else { 1.0 }
+    }
+
+    /// Whether any test has ended.
+    pub(super) fn is_measured(&self) -> bool {
+        self.samples > 0
+    }
+
+    /// Adds a test that took this many seconds.
+    pub(super) fn add(&mut self, took: f64) {
+        self.samples = (self.samples + 1).min(TYPICAL_SAMPLES);
+        self.mean += (took - self.mean) / f64::from(self.samples);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn entry(id: u64, slow: bool, heavy: bool) -> Entry {
+        Entry {
+            slow,
+            heavy,
+            ..crate::fake::entry(id)
+        }
+    }
+
+    fn drained(table: &mut Table, heavy_allowed: bool) -> Vec<u64> {
+        let may = |constraint: Constraint| heavy_allowed || !constraint.heavy;
+        std::iter::from_fn(|| table.next(may).map(|index| table.id(index).0)).collect()
+    }
+
+    #[test]
+    fn tests_of_groups_come_first_and_the_longest_queue_before_others() {
+        let [db, port] = ["db", "port"].map(|name| Some(TestGroup::named(name)));
+        let mut table = Table::new(false);
+        for (id, group) in (0..).zip([None, port, db, db, None]) {
+            table.add(
+                Entry {
+                    group,
+                    ..entry(id, false, false)
+                },
+                None,
+            );
+        }
+        assert_eq!((table.ready(|_| true), table.ready(|_| false)), (4, 2));
+        let next = |table: &mut Table, busy: Option<TestGroup>| {
+            let may =
+                |constraint: Constraint| constraint.group.is_none() || constraint.group != busy;
+            table.next(may).map(|index| table.id(index).0)
+        };
+        assert_eq!(next(&mut table, None), Some(2));
+        assert_eq!(next(&mut table, db), Some(1));
+        assert!(!table.has_constrained(|constraint| constraint.group != db));
+        assert_eq!(next(&mut table, db), Some(0));
+        table.put_back(2);
+        assert_eq!(next(&mut table, port), Some(2));
+    }
+
+    #[test]
+    fn heavy_and_slow_tests_come_first_and_the_rest_in_order() {
+        let mut table = Table::new(false);
+        for found in [
+            entry(10, false, false),
+            entry(11, false, false),
+            entry(12, true, false),
+            entry(13, true, true),
+        ] {
+            table.add(found, None);
+        }
+        assert_eq!(drained(&mut table, false), [12, 10, 11]);
+        assert_eq!(table.waiting(), 1);
+        assert_eq!(drained(&mut table, true), [13]);
+        table.put_back(1);
+        table.put_back(3);
+        assert_eq!(table.waiting(), 2);
+        assert_eq!(drained(&mut table, true), [13, 11]);
+        assert_eq!(table.waiting(), 0);
+    }
+
+    #[test]
+    fn the_longest_come_first_and_unknown_ones_before_the_short() {
+        let mut table = Table::new(false);
+        let lengths = [
+            Some(5),
+            None,
+            Some(60_000),
+            Some(700),
+            Some(20),
+            None,
+            Some(5_000),
+        ];
+        for (id, millis) in (0..).zip(lengths) {
+            table.add(entry(id, false, false), millis.map(Duration::from_millis));
+        }
+        table.add(entry(7, true, false), None);
+        assert_eq!(drained(&mut table, true), [7, 2, 6, 3, 1, 5, 4, 0]);
+    }
+
+    #[test]
+    fn a_test_is_done_once() {
+        let mut table = Table::new(false);
+        table.add(entry(5, false, false), None);
+        table.set_done(0);
+        table.set_done(0);
+        table.add(entry(6, false, false), None);
+        assert_eq!((table.len(), table.without_verdict()), (2, vec![CaseId(6)]));
+    }
+
+    #[test]
+    fn a_length_is_known_again_within_an_eighth() {
+        let mut last = Length(0);
+        for millis in 1..1_000_000_u64 {
+            if millis > 1000 && millis % 997 != 0 {
+                continue;
+            }
+            let length = Length::new(Some(Duration::from_millis(millis)), false);
+            assert!(length >= last);
+            last = length;
+            let ratio = length.seconds(9e9) * 1000.0 / millis as f64;
+            assert!(
+                (0.87..1.13).contains(&ratio),
+                "{millis} ms is taken for {ratio} of that"
+            );
+        }
+    }
+
+    #[test]
+    fn the_typical_length_is_a_second_until_a_test_has_ended() {
+        let mut typical = TypicalLength::default();
+        assert_eq!((typical.seconds(), typical.is_measured()), (1.0, false));
+        typical.add(4.0);
+        typical.add(2.0);
+        assert_eq!((typical.seconds(), typical.is_measured()), (3.0, true));
+    }
+
+    #[test]
+    fn what_is_unknown_is_typical() {
+        assert_eq!(Length::new(None, false).seconds(0.25), 0.25);
+        assert_eq!(Length::new(None, true).seconds(0.25), 2.5);
+        assert!(Length::new(None, true) > Length::new(Some(Duration::from_secs(100_000)), true));
+    }
+}

@@ -1,0 +1,147 @@
+//! Which executor gets which test, and how many more peers the tests are worth.
+
+use super::*;
+
+#[test]
+fn running_starts_before_listing_ends_and_ends_after_it() {
+    let mut run = Run::new();
+    run.join(HERE, 2);
+    assert!(run.core.wants_more());
+    assert_eq!(run.find(plain([7, 8, 9])).leases(), [(1, 7, 1), (2, 8, 1)]);
+    assert!(!run.core.wants_more());
+    assert_eq!(run.answer(HERE, 1, not_started()).leases(), [(3, 9, 1)]);
+    run.answer(HERE, 2, not_started());
+    assert!(run.core.wants_more());
+    run.answer(HERE, 3, not_started());
+    assert_eq!(run.handle(Input::AllFound).last(), Some(&over(&[], true)));
+    assert_eq!(run.handle(Input::AllFound), []);
+}
+
+#[test]
+fn the_second_result_of_a_test_is_ignored() {
+    let mut run = Run::new();
+    run.join(HERE, 1);
+    run.find(plain([1]));
+    let mut verdict = || {
+        let attempt = Attempt {
+            ending: not_started(),
+            place: Place::Local,
+            number: 1,
+            times: Times::default(),
+        };
+        let mut effects = Vec::new();
+        run.core.verdict(0, attempt, Vec::new(), None, &mut effects);
+        effects.len()
+    };
+    assert_eq!((verdict(), verdict()), (1, 0));
+}
+
+#[test]
+fn heavy_tests_run_one_at_a_time() {
+    let mut run = Run::new();
+    run.join(HERE, 3);
+    let effects = run.find([heavy([100, 101]), plain([1])].concat());
+    assert_eq!(effects.leases(), [(1, 100, 1), (2, 1, 1)]);
+    assert_eq!(run.answer(HERE, 2, not_started()).leases(), []);
+    assert_eq!(run.answer(HERE, 1, not_started()).leases(), [(3, 101, 1)]);
+}
+
+#[test]
+fn others_run_while_a_test_waits_for_its_group() {
+    let mut run = Run::new();
+    run.find(grouped([1, 2, 3]));
+    run.find(plain([4, 5, 6]));
+    assert_eq!(
+        run.join(HERE, 3).leases(),
+        [(1, 1, 1), (2, 4, 1), (3, 5, 1)]
+    );
+    assert_eq!(run.answer(HERE, 2, not_started()).leases(), [(4, 6, 1)]);
+    let effects = run.answer(HERE, 1, not_started());
+    let Some(Effect::Assign { leases, .. }) = effects.last() else {
+        panic!("{effects:?}")
+    };
+    assert!(leases[0].test == CaseId(2) && leases[0].urgent);
+}
+
+#[test]
+fn few_tests_are_shared_and_many_come_in_batches() {
+    let batches = |effects: Effects| -> Vec<(ExecutorId, usize)> {
+        let size = |effect: &Effect| match effect {
+            Effect::Assign { executor, leases } => Some((*executor, leases.len())),
+            _ => None,
+        };
+        effects.iter().filter_map(size).collect()
+    };
+    let mut run = Run::new();
+    run.join(ADA, 9);
+    run.join(BOB, 9);
+    assert_eq!(batches(run.find(plain(1..=8))), [(ADA, 4), (BOB, 4)]);
+    assert_eq!(batches(run.find(plain(10..90))), [(ADA, 5), (BOB, 5)]);
+    assert_eq!(batches(run.end(ADA, 1, Outcome::Pass)), []);
+    assert_eq!(batches(run.end(ADA, 2, Outcome::Pass)), [(ADA, 2)]);
+}
+
+#[test]
+fn leases_beyond_a_lowered_credit_go_back() {
+    let mut run = Run::new();
+    run.join(BOB, 4);
+    run.find(plain(1..=4));
+    run.start(BOB, 1);
+    run.start(BOB, 2);
+    assert_eq!(run.set_credit(BOB, 1), [withdrawal(BOB, &[4, 3])]);
+    assert_eq!(run.core.table.waiting(), 2);
+}
+
+#[test]
+fn the_time_left_is_that_of_the_tests_that_have_not_started() {
+    let mut run = Run::new();
+    run.find_last(plain(0..50));
+    run.core.typical.add(0.1);
+    run.join(BOB, 3 * 2);
+    let tenths = |run: &Run| (run.core.time_left(run.now).unwrap().as_secs_f64() * 10.0).round();
+    assert_eq!(tenths(&run), 25.0);
+    run.start(BOB, 1);
+    run.start(BOB, 2);
+    assert_eq!(tenths(&run), 24.0);
+}
+
+#[test]
+fn peers_are_wanted_until_each_test_has_a_slot() {
+    let mut run = Run::new();
+    run.find_last(plain(0..64));
+    assert_eq!(run.core.peers_wanted(run.now), Some(4), "of 16 slots");
+    run.join(BOB, 3 * 8);
+    assert_eq!(
+        run.core.peers_wanted(run.now),
+        Some(7),
+        "of 8 slots, like the first"
+    );
+    run.join(HERE, 3 * 56);
+    assert_eq!(run.core.peers_wanted(run.now), Some(0));
+    run.set_credit(BOB, 0);
+    assert_eq!(
+        run.core.peers_wanted(run.now),
+        Some(1),
+        "for the one that drains"
+    );
+}
+
+#[test]
+fn short_tests_are_worth_no_peer_until_they_turn_out_to_be_long() {
+    let mut run = Run::new();
+    run.find_last(plain(0..50));
+    run.core.typical.add(0.01);
+    run.join(BOB, 3);
+    run.start(BOB, 1);
+    assert_eq!(run.core.peers_wanted(run.now), Some(0));
+    run.at(2000);
+    assert_eq!(run.core.peers_wanted(run.now), Some(49));
+}
+
+#[test]
+fn heavy_tests_want_a_machine_each() {
+    let mut run = Run::new();
+    run.find_last(heavy(0..10));
+    run.join(BOB, 3 * 64);
+    assert_eq!(run.core.peers_wanted(run.now), Some(9));
+}

@@ -1,0 +1,216 @@
+//! The explanations of placements, and the times in verdicts.
+
+use flotilla_messages::Why;
+use proptest::prelude::*;
+
+use super::*;
+
+/// Returns a run in which test n is known to take n milliseconds; the duration of test 0 is unknown.
+fn with_history() -> Run {
+    let expected_duration = Box::new(|test| (test > 0).then(|| Duration::from_millis(test)));
+    Run::with(SchedulerOptions {
+        expected_duration,
+        ..SchedulerOptions::default()
+    })
+}
+
+/// Answers a lease with this outcome, after 50 ms.
+fn end(run: &mut Run, executor: ExecutorId, lease: u64, outcome: Outcome) -> Effects {
+    run.answer(executor, lease, LeaseResult::Judged(judged(outcome, 50)))
+}
+
+fn tests(placed: &[Placement]) -> Vec<u64> {
+    placed.iter().map(|placement| placement.test.0).collect()
+}
+
+#[test]
+fn the_longest_come_first_and_are_said_to_be() {
+    let mut run = with_history();
+    run.join(HERE, 2);
+    // First there are plenty of tests, and later few.
+    let placed = run
+        .find(plain([20, 3000, 40, 900, 0, 10, 11, 12, 13]))
+        .placements();
+    assert_eq!(tests(&placed), [3000, 900]);
+    assert_eq!((placed[0].position, placed[1].position), (1, 3));
+    let Why::Next {
+        expected: Some(expected),
+    } = placed[0].why
+    else {
+        panic!("{placed:?}")
+    };
+    assert!((2.5..3.5).contains(&expected.as_secs_f64()), "{expected:?}");
+    assert_eq!((&placed[0].place, placed[0].attempt), (&Place::Local, 1));
+
+    let unknown = end(&mut run, HERE, 1, Outcome::Pass).placements();
+    assert_eq!(tests(&unknown), [0]);
+    assert_eq!(unknown[0].why, Why::Next { expected: None });
+
+    run.handle(Input::AllFound);
+    for lease in 2..=8 {
+        end(&mut run, HERE, lease, Outcome::Pass);
+    }
+    let all = run.all.placements();
+    assert!(matches!(all[8].why, Why::Share { .. }), "{all:?}");
+}
+
+#[test]
+fn a_lease_after_a_loss_is_explained() {
+    let mut run = with_history();
+    run.join(HERE, 0);
+    run.join(BOB, 1);
+    run.find(plain([1]));
+    run.lose(BOB);
+    let placed = run.set_credit(HERE, 1).placements();
+    assert_eq!(
+        placed[0].why,
+        Why::Lost {
+            at: place(BOB),
+            reason: "gone".into()
+        }
+    );
+    assert_eq!((&placed[0].place, placed[0].attempt), (&Place::Local, 2));
+}
+
+#[test]
+fn a_lease_after_a_refusal_is_explained() {
+    let mut run = with_history();
+    run.join(BOB, 1);
+    run.find(plain([1]));
+    run.answer(BOB, 1, unable());
+    let placed = run.join(HERE, 1).placements();
+    assert_eq!(
+        placed[0].why,
+        Why::Unable {
+            reasons: vec!["bob: no memory".into()]
+        }
+    );
+}
+
+#[test]
+fn a_confirmation_is_explained() {
+    let mut run = with_history();
+    run.join(BOB, 1);
+    run.find(plain([1]));
+    run.join(HERE, 1);
+    let placed = run.fail(BOB).placements();
+    assert_eq!(placed[0].why, Why::Confirmation { peer: "bob".into() });
+    assert_eq!((&placed[0].place, placed[0].attempt), (&Place::Local, 2));
+}
+
+#[test]
+fn taken_back_and_duplicated_leases_are_explained() {
+    let mut run = with_history();
+    run.join(BOB, 4);
+    run.find_last(plain([1, 2]));
+    run.start(BOB, 1);
+    run.report(BOB, ExecutorEventKind::Suspected);
+    let placed = run.join(HERE, 4).placements();
+    let back = placed
+        .iter()
+        .find(|placement| placement.test.0 == 1)
+        .unwrap();
+    assert_eq!(
+        back.why,
+        Why::TakenBack {
+            from: place(BOB),
+            reason: "it is not responding".into()
+        }
+    );
+    end(&mut run, HERE, 3, Outcome::Pass);
+    // The other test runs at the peer, and this machine is idle.
+    let late = run.wait(60).placements();
+    assert_eq!(
+        late[0].why,
+        Why::Late {
+            at: place(BOB),
+            since: Duration::from_secs(60)
+        }
+    );
+}
+
+#[test]
+fn a_takeover_is_explained() {
+    let mut run = with_history();
+    run.join(BOB, 9);
+    run.find_last(plain([1000; 9]));
+    run.join(HERE, 3);
+    run.tick();
+    let taken_over = Why::TakenOver { from: place(BOB) };
+    assert!(
+        run.all
+            .placements()
+            .iter()
+            .any(|placement| placement.why == taken_over)
+    );
+}
+
+#[test]
+fn times_are_what_was_seen_here_and_what_a_peer_says() {
+    let ms = Duration::from_millis;
+    let mut run = with_history();
+    run.join(HERE, 1);
+    run.find(plain([1, 2, 3]));
+    run.at(30).start(HERE, 1);
+    let effects = end(run.at(90), HERE, 1, Outcome::Pass);
+    assert_eq!(
+        effects.final_attempts()[0].times,
+        Times {
+            queued: ms(30),
+            transfer: ms(0)
+        }
+    );
+
+    let mut run = with_history();
+    run.join(BOB, 1);
+    run.find(plain([1, 2]));
+    for (lease, said) in [(1, ms(20)), (2, ms(1_000_000))] {
+        let queued = |queued| ExecutorEventKind::Queued {
+            lease: LeaseId(lease),
+            queued,
+        };
+        run.at(100 * lease).report(BOB, queued(said));
+        // A report from another executor does not count.
+        run.report(HERE, queued(ms(1)));
+        let effects = end(&mut run, BOB, lease, Outcome::Pass);
+        let queued = said.min(ms(50));
+        assert_eq!(
+            effects.final_attempts()[0].times,
+            Times {
+                queued,
+                transfer: ms(50) - queued
+            }
+        );
+    }
+}
+
+proptest! {
+    /// Each lease is explained once, with its test and attempt.
+    #[test]
+    fn every_lease_is_explained(steps in prop::collection::vec((0..6_u8, 0..50_usize), 1..120)) {
+        let mut run = with_history();
+        run.join(HERE, 3);
+        let mut bob = run.join_again(BOB, 6);
+        run.find_last(plain(1..40));
+        for (step, at) in steps {
+            let assigned = run.all.assigned();
+            let (executor, lease) = assigned[at % assigned.len()];
+            match step {
+                0 | 1 => end(&mut run, executor, lease.id.0, Outcome::Pass),
+                2 => end(&mut run, executor, lease.id.0, Outcome::Fail),
+                3 => run.start(executor, lease.id.0),
+                4 => run.wait(5),
+                _ => {
+                    run.lose(bob);
+                    bob = run.join_again(BOB, 6);
+                    continue;
+                }
+            };
+        }
+        let mut given: Vec<_> = run.all.given().iter().map(|&(_, test, attempt)| (test, attempt)).collect();
+        let mut said: Vec<_> = run.all.placements().iter().map(|placed| (placed.test.0, placed.attempt)).collect();
+        given.sort_unstable();
+        said.sort_unstable();
+        prop_assert_eq!(given, said);
+    }
+}

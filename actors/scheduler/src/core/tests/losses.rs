@@ -1,0 +1,253 @@
+//! Executors that are lost, that die, or that cannot run tests.
+
+use super::*;
+
+#[test]
+fn what_a_lost_executor_had_is_leased_again_in_order() {
+    let mut run = Run::new();
+    run.join_at(Place::Local, ADA, 2);
+    run.find(plain([1, 2, 3]));
+    run.join(HERE, 1);
+    run.start(ADA, 1);
+    assert_eq!(run.lose(ADA).leases(), []);
+    assert_eq!(run.answer(HERE, 3, not_started()).leases(), [(4, 1, 2)]);
+    assert_eq!(
+        run.answer(ADA, 1, LeaseResult::Withdrawn),
+        [],
+        "it comes too late"
+    );
+    assert_eq!(run.answer(HERE, 4, not_started()).leases(), [(5, 2, 2)]);
+}
+
+/// Regression: after "lost bob: gone", tests that it had run were still reported as slow on it.
+#[test]
+fn the_running_tests_of_a_lost_peer_leave_it_before_its_loss_is_reported() {
+    let mut run = Run::new();
+    run.join(BOB, 2);
+    run.find(plain([1, 2]));
+    run.start(BOB, 1);
+    let left = Effect::Tell(AggregatorMsg::Left {
+        test: CaseId(1),
+        runs_on: None,
+    });
+    let notice = Effect::notice("lost bob: gone; its 2 tests will run elsewhere".into());
+    assert_eq!(run.lose(BOB)[..2], [left, notice]);
+}
+
+#[test]
+fn tests_that_had_not_started_on_lost_peers_are_not_crashes() {
+    let mut run = Run::new();
+    run.find_last(plain([1, 2]));
+    for _ in 0..3 {
+        let bob = run.join_again(BOB, 2);
+        assert_eq!(run.tests_at(bob).len(), 2);
+        run.join(HERE, 0);
+        let notice = Effect::notice("lost bob: gone; its 2 tests will run elsewhere".into());
+        assert_eq!(run.lose(bob), [notice]);
+    }
+}
+
+#[test]
+fn an_unable_peer_is_given_up_and_its_tests_run_elsewhere() {
+    let mut run = Run::new();
+    run.join(BOB, 3);
+    run.find_last(plain(1..=4));
+    assert_eq!(
+        run.answer(BOB, 1, unable()).leases(),
+        [(4, 4, 1)],
+        "not the same test again"
+    );
+    run.join(HERE, 2);
+    assert!(run.answer(BOB, 2, unable()).notices().is_empty());
+    let effects = run.answer(BOB, 3, unable());
+    assert_eq!(effects.notices(), ["bob gets no more tests: no memory"]);
+    assert!(effects.contains(&stop_order(BOB, true)));
+    while !run.tests_at(HERE).is_empty() {
+        run.pass(HERE);
+    }
+    assert_eq!(run.all.verdicts().len(), 4);
+}
+
+/// Returns a run of these tests whose peers start every test at once. This machine has no credit.
+fn on_peers(tests: &[u64]) -> Run {
+    on_peers_with(SchedulerOptions::default(), tests)
+}
+
+fn on_peers_with(options: SchedulerOptions, tests: &[u64]) -> Run {
+    let mut run = Run::with(options);
+    run.starts_at_once = true;
+    run.join(HERE, 0);
+    run.find_last(plain(tests.iter().copied()));
+    run
+}
+
+/// Passes the tests that an executor has at present.
+fn pass_all(run: &mut Run, executor: ExecutorId) {
+    for lease in run.live_leases(executor) {
+        run.end(executor, lease, Outcome::Pass);
+    }
+}
+
+/// Lets two job processes die with the waiting tests.
+fn make_suspects(run: &mut Run) {
+    for _ in 0..2 {
+        let bob = run.join_again(BOB, 8);
+        run.end_executor(bob, Some(Death::JobProcess));
+    }
+}
+
+fn candidates(peers: usize, reserve: bool) -> Input {
+    Input::Candidates(Candidates {
+        peers,
+        reserve,
+        wait: Duration::from_secs(60),
+    })
+}
+
+/// Regression: after two restarts of all peers, tests were "CRASH: took down 2 executors".
+#[test]
+fn peers_that_leave_in_order_or_die_together_count_against_no_test() {
+    for death in [None, Some(Death::Daemon)] {
+        let mut run = on_peers(&[1, 2, 3, 4]);
+        for _ in 0..20 {
+            let peers = [run.join_again(ADA, 2), run.join_again(BOB, 2)];
+            assert_eq!(peers.map(|peer| run.tests_at(peer).len()), [2, 2]);
+            for peer in peers {
+                run.end_executor(peer, death);
+            }
+            run.wait(60);
+        }
+        assert!(run.all.verdicts().is_empty() && run.all.infra_errors().is_empty());
+    }
+}
+
+#[test]
+fn a_test_that_kills_its_executor_is_an_infrastructure_error_and_the_others_pass() {
+    for (death, expected_deaths) in [(Death::JobProcess, 2 + 3), (Death::Daemon, 6 + 3)] {
+        let mut run = on_peers(&[1, 2, 3]);
+        let mut deaths = 0;
+        let mut bob = run.join_again(BOB, 3);
+        for _ in 0..50 {
+            if run.tests_at(bob).contains(&2) {
+                deaths += 1;
+                run.end_executor(bob, Some(death));
+                bob = run.join_again(BOB, 3);
+            } else {
+                pass_all(&mut run, bob);
+                run.wait(1);
+            }
+        }
+        assert_eq!(deaths, expected_deaths);
+        let reason = "its executor died 3 times while it ran alone, last on bob: gone";
+        assert_eq!(run.all.infra_errors(), [(2, reason)]);
+        assert_eq!(run.all.verdicts().len(), 2);
+        assert_eq!(run.all.last(), Some(&over(&[2], true)));
+    }
+}
+
+#[test]
+fn the_next_isolated_attempt_comes_later_and_on_another_peer() {
+    let mut run = on_peers(&[1]);
+    make_suspects(&mut run);
+    let bob = run.join_again(BOB, 8);
+    run.end_executor(bob, Some(Death::JobProcess));
+    let peers = [run.join_again(BOB, 8), run.join_again(ADA, 8)];
+    assert_eq!(peers.map(|peer| run.tests_at(peer).len()), [0, 0]);
+    run.wait(1);
+    run.wait(1000);
+    assert_eq!(peers.map(|peer| run.tests_at(peer).len()), [0, 1]);
+}
+
+/// Regression: all suspects waited for this machine, while the peers were idle.
+#[test]
+fn suspects_run_side_by_side_here_and_alone_on_peers() {
+    let mut run = on_peers(&[1, 2, 3, 4, 5, 6]);
+    make_suspects(&mut run);
+    run.set_credit(HERE, 2);
+    let all = [HERE, run.join_again(ADA, 8), run.join_again(BOB, 8)];
+    assert_eq!(all.map(|executor| run.tests_at(executor).len()), [2, 1, 1]);
+}
+
+/// Regression: with `--local-jobs 0`, the run waited for this machine to try the test.
+#[test]
+fn a_test_that_no_peer_can_run_is_an_infrastructure_error() {
+    let mut run = on_peers(&[1]);
+    run.join(ADA, 1);
+    run.join(BOB, 1);
+    run.answer(ADA, 1, unable());
+    run.answer(BOB, 2, unable());
+    assert_eq!(
+        run.all.infra_errors(),
+        [(1, "no peer can run it: ada: no memory; bob: no memory")]
+    );
+    assert!(run.all.ends_run());
+}
+
+/// Regression: the test was given up at once, although the peer that can run it was only restarting.
+#[test]
+fn a_test_that_the_present_peers_cannot_run_waits_for_one_that_is_away() {
+    let waiting = || {
+        let mut run = on_peers(&[1]);
+        run.handle(candidates(2, false));
+        run.join(ADA, 1);
+        run.wait(100);
+        run.lose(ADA);
+        run.join(BOB, 1);
+        run.answer(BOB, 2, unable());
+        run.wait(59);
+        assert!(!run.all.ends_run() && run.core.peers_wanted(run.now) > Some(0));
+        run
+    };
+    let mut back = waiting();
+    let ada = back.join_again(ADA, 1);
+    back.pass(ada);
+    let mut late = waiting();
+    late.wait(1);
+    let mut given_up = waiting();
+    given_up.handle(candidates(1, false));
+    let ends = [back, late, given_up].map(|run| (run.all.ends_run(), run.all.infra_errors().len()));
+    assert_eq!(ends, [(true, 0), (true, 1), (true, 1)]);
+}
+
+/// Regression: in a run older than `--infra-wait`, the test was given up before the reserve was dialled.
+#[test]
+fn a_test_that_the_present_peers_cannot_run_waits_for_the_reserve() {
+    let mut run = on_peers(&[1]);
+    run.handle(candidates(2, true));
+    run.wait(100);
+    run.join(BOB, 1);
+    run.answer(BOB, 1, unable());
+    run.handle(candidates(2, false));
+    run.wait(59);
+    assert!(!run.all.ends_run());
+    run.wait(1);
+    assert_eq!(run.all.infra_errors().len(), 1);
+}
+
+/// Regression: a flaky test failed, because another test had killed the job of its rerun twice.
+#[test]
+fn the_rerun_of_a_suspect_runs_alone() {
+    let reruns = Reruns {
+        count: Some(1),
+        max_tests: 9,
+        ..Reruns::default()
+    };
+    let mut run = on_peers_with(
+        SchedulerOptions {
+            reruns,
+            ..SchedulerOptions::default()
+        },
+        &[1, 2],
+    );
+    run.join(BOB, 8);
+    run.end(BOB, 1, Outcome::Fail);
+    run.lose(BOB);
+    make_suspects(&mut run);
+    let bob = run.join_again(BOB, 8);
+    for _ in 0..2 {
+        assert_eq!(run.tests_at(bob).len(), 1);
+        pass_all(&mut run, bob);
+    }
+    assert!(run.all.ends_run());
+    assert!(run.all.verdicts().iter().all(|verdict| verdict.as_expected));
+}

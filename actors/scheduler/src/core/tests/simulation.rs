@@ -1,0 +1,726 @@
+//! Property tests of the scheduler's core with random inputs: whatever executors do, every test gets exactly one
+//! verdict.
+
+use std::collections::BTreeSet;
+use std::num::NonZeroUsize;
+
+use proptest::prelude::*;
+
+use super::*;
+use crate::core::assign::MAX_ALWAYS_SWEPT;
+
+#[derive(Clone, Copy, Debug)]
+enum How {
+    Pass,
+    Fail,
+    Withdrawn,
+    Unable,
+}
+
+#[derive(Clone, Debug)]
+enum Step {
+    /// Finds tests: whether each is heavy, and its group.
+    Find {
+        tests: Vec<(bool, Option<TestGroup>)>,
+        slow: bool,
+    },
+    AllFound,
+    Join {
+        credit: usize,
+        max_heavy: usize,
+        local: bool,
+    },
+    Credit {
+        executor: usize,
+        credit: usize,
+    },
+    Start {
+        lease: usize,
+    },
+    Finish {
+        lease: usize,
+        how: How,
+    },
+    Lose {
+        executor: usize,
+        death: Option<Death>,
+    },
+    Suspect {
+        executor: usize,
+    },
+    Recover {
+        executor: usize,
+    },
+    Late {
+        lease: usize,
+    },
+    Wait {
+        millis: u64,
+    },
+    Read,
+    Stop {
+        kill: bool,
+    },
+}
+
+fn steps() -> impl Strategy<Value = Vec<Step>> {
+    let any_index = || any::<prop::sample::Index>().prop_map(|index| index.index(1000));
+    let how = prop_oneof![
+        6 => Just(How::Pass), 2 => Just(How::Fail), 1 => Just(How::Withdrawn), 2 => Just(How::Unable)
+    ];
+    let name = prop::sample::select(vec!["db", "port"]);
+    let group = prop::option::weighted(0.3, name.prop_map(TestGroup::named));
+    let step = prop_oneof![
+        3 => (prop::collection::vec((prop::bool::weighted(0.2), group), 0..8), any::<bool>())
+            .prop_map(|(tests, slow)| Step::Find { tests, slow }),
+        1 => Just(Step::AllFound),
+        3 => (0..5_usize, 0..3_usize, prop::bool::weighted(0.2))
+            .prop_map(|(credit, max_heavy, local)| Step::Join { credit, max_heavy, local }),
+        1 => (any_index(), 0..5_usize).prop_map(|(executor, credit)| Step::Credit { executor, credit }),
+        4 => any_index().prop_map(|lease| Step::Start { lease }),
+        8 => (any_index(), how).prop_map(|(lease, how)| Step::Finish { lease, how }),
+        2 => (any_index(), prop::sample::select(vec![None, Some(Death::Daemon), Some(Death::JobProcess)]))
+            .prop_map(|(executor, death)| Step::Lose { executor, death }),
+        1 => any_index().prop_map(|executor| Step::Suspect { executor }),
+        1 => any_index().prop_map(|executor| Step::Recover { executor }),
+        1 => any_index().prop_map(|lease| Step::Late { lease }),
+        3 => (0..30_000_u64).prop_map(|millis| Step::Wait { millis }),
+        1 => Just(Step::Read),
+    ];
+    prop::collection::vec(step, 0..150)
+}
+
+/// An executor, as the simulation sees it. [`HERE`] is never lost.
+struct Model {
+    local: bool,
+    credit: usize,
+    max_heavy: usize,
+    /// The leases that it was assigned and has not answered.
+    has: Vec<Lease>,
+}
+
+/// A core with everything around it, and the expected state.
+struct World {
+    core: SchedulerCore,
+    now: Instant,
+    known: u64,
+    all_found: bool,
+    heavy: BTreeSet<CaseId>,
+    groups: BTreeMap<CaseId, TestGroup>,
+    executors: BTreeMap<ExecutorId, Model>,
+    next_executor: u32,
+    /// Leases that were answered, or lost with their executor.
+    old: Vec<(ExecutorId, Lease)>,
+    withdrawn: BTreeSet<LeaseId>,
+    results: BTreeMap<CaseId, u32>,
+    stopping: bool,
+    over: Option<u64>,
+    /// Number of reported attempts of each test that another one follows.
+    again: BTreeMap<CaseId, u32>,
+    reruns: Reruns,
+    /// Tests whose verdicts wait until their cases are read.
+    unread: Vec<CaseId>,
+    limit: FailureLimit,
+    /// Number of verdicts that count towards the limit.
+    failures: u64,
+    /// Number of infrastructure errors, which are among the `results`.
+    given_up: u64,
+}
+
+fn is_serial(test: CaseId) -> bool {
+    test.0.is_multiple_of(5)
+}
+
+impl World {
+    fn new(confirm_failures: ConfirmFailures, reruns: Reruns, failure_limit: FailureLimit) -> Self {
+        Self::with(SchedulerOptions {
+            confirm_failures,
+            reruns,
+            failure_limit,
+            ..SchedulerOptions::default()
+        })
+    }
+
+    fn with(options: SchedulerOptions) -> Self {
+        let SchedulerOptions {
+            reruns,
+            failure_limit: limit,
+            ..
+        } = options;
+        let mut world = Self {
+            core: SchedulerCore::new(options),
+            now: Instant::now(),
+            known: 0,
+            all_found: false,
+            heavy: BTreeSet::new(),
+            groups: BTreeMap::new(),
+            executors: BTreeMap::new(),
+            next_executor: 0,
+            old: Vec::new(),
+            withdrawn: BTreeSet::new(),
+            results: BTreeMap::new(),
+            stopping: false,
+            over: None,
+            again: BTreeMap::new(),
+            reruns,
+            unread: Vec::new(),
+            limit,
+            failures: 0,
+            given_up: 0,
+        };
+        world.join(2, 1, true);
+        world
+    }
+
+    fn join(&mut self, credit: usize, max_heavy: usize, local: bool) {
+        let executor = ExecutorId(self.next_executor);
+        self.next_executor += 1;
+        let place = if local {
+            Place::Local
+        } else {
+            Place::Peer(format!("peer{}", executor.0))
+        };
+        self.executors.insert(
+            executor,
+            Model {
+                local,
+                credit,
+                max_heavy: max_heavy.max(1),
+                has: Vec::new(),
+            },
+        );
+        self.handle(Input::Joined {
+            executor,
+            place,
+            credit,
+            max_heavy,
+        });
+    }
+
+    fn handle(&mut self, input: Input) {
+        let mut effects = Vec::new();
+        let was_over = self.over.is_some();
+        let of_withdrawn = matches!(&input, Input::Executor(ExecutorEvent { kind: ExecutorEventKind::Finished { lease, .. }, .. }) if self.withdrawn.contains(lease));
+        self.core.handle(self.now, input, &mut effects);
+        assert!(
+            !was_over || effects.is_empty(),
+            "something happens after the end: {effects:?}"
+        );
+        for effect in effects {
+            match effect {
+                Effect::Assign { executor, leases } => self.assigned(executor, leases),
+                Effect::Withdraw { executor, leases } => {
+                    let executor = self
+                        .executors
+                        .get(&executor)
+                        .expect("a withdrawal for nobody");
+                    for lease in leases {
+                        assert!(
+                            executor.has.iter().any(|has| has.id == lease),
+                            "it does not have it"
+                        );
+                        assert!(self.withdrawn.insert(lease), "withdrawn twice");
+                    }
+                }
+                Effect::StopExecutor { executor, .. } if !self.stopping => {
+                    assert_ne!(executor, HERE, "this machine is never given up");
+                    self.remove(executor);
+                }
+                Effect::Tell(AggregatorMsg::Rerun { test, attempt }) => {
+                    assert!(!of_withdrawn, "a result of a withdrawn lease counts");
+                    assert_eq!(
+                        attempt.ending.as_expected(),
+                        Some(false),
+                        "good, and to be run again"
+                    );
+                    let again = self.again.entry(test).or_default();
+                    *again += 1;
+                    // The attempt alone comes on top of the limits.
+                    assert!(
+                        Some(*again - u32::from(is_serial(test))) <= self.reruns.count,
+                        "run again too often"
+                    );
+                    let counted = self.again.keys().filter(|test| !is_serial(**test)).count();
+                    assert!(counted as u64 <= self.reruns.max_tests, "too many tests");
+                }
+                Effect::Tell(AggregatorMsg::Verdict {
+                    test,
+                    attempt,
+                    earlier,
+                    ..
+                }) => {
+                    let stopped = self.stopping;
+                    assert!(
+                        !of_withdrawn || !earlier.is_empty() || stopped,
+                        "a result of a withdrawn lease counts"
+                    );
+                    let flaky = self.limit.flaky_counts && !earlier.is_empty();
+                    self.failures += u64::from(!attempt.as_expected() || flaky);
+                    let again = self.again.get(&test).copied().unwrap_or_default() as usize;
+                    assert!(
+                        earlier.len() == again || earlier.len() + 1 == again,
+                        "an attempt is lost"
+                    );
+                    *self.results.entry(test).or_default() += 1;
+                }
+                Effect::Tell(AggregatorMsg::GivenUp(error)) => {
+                    self.given_up += 1;
+                    *self.results.entry(error.test).or_default() += 1;
+                }
+                Effect::ReadCase(test) => {
+                    assert!(!of_withdrawn, "a result of a withdrawn lease counts");
+                    assert!(!self.unread.contains(&test) && !self.results.contains_key(&test));
+                    self.unread.push(test);
+                }
+                Effect::Tell(AggregatorMsg::Event(EventKind::Stopping(
+                    StopReason::TooManyFailures(_),
+                ))) => {
+                    assert!(
+                        self.has_too_many_failures(),
+                        "stopped after {} failures",
+                        self.failures
+                    );
+                    self.stopping = true;
+                }
+                Effect::Tell(AggregatorMsg::Over { not_run, .. }) => {
+                    self.over = Some(not_run.len() as u64)
+                }
+                Effect::Stuck { .. } => panic!("stuck although one executor stays"),
+                _ => {}
+            }
+        }
+        assert!(
+            self.results.values().all(|&results| results == 1),
+            "a test has two results"
+        );
+        let ends = self.stopping || self.over.is_some();
+        assert!(
+            ends || !self.has_too_many_failures(),
+            "it goes on after {} failures",
+            self.failures
+        );
+    }
+
+    fn has_too_many_failures(&self) -> bool {
+        self.limit
+            .failures
+            .is_some_and(|limit| self.failures >= limit.get())
+    }
+
+    /// Reports that the case of the test that has waited longest cannot be read.
+    fn read_case(&mut self) {
+        if !self.unread.is_empty() {
+            let test = self.unread.remove(0);
+            self.handle(Input::CaseRead(CaseRead {
+                test,
+                case: Err(None),
+            }));
+        }
+    }
+
+    fn assigned(&mut self, executor: ExecutorId, leases: Vec<Lease>) {
+        assert!(!self.stopping, "a lease after the stop");
+        let executor = self
+            .executors
+            .get_mut(&executor)
+            .expect("a lease for nobody");
+        for lease in leases {
+            let done = self.results.contains_key(&lease.test) || self.unread.contains(&lease.test);
+            assert!(!done, "a lease for a test that has its result");
+            let twice = executor
+                .has
+                .iter()
+                .any(|has| has.test == lease.test && !self.withdrawn.contains(&has.id));
+            assert!(!twice, "the same test twice at one executor");
+            executor.has.push(lease);
+        }
+        assert!(
+            executor.has.len() <= executor.credit,
+            "more leases than credit"
+        );
+        let heavy = executor
+            .has
+            .iter()
+            .filter(|lease| self.heavy.contains(&lease.test))
+            .count();
+        assert!(heavy <= executor.max_heavy, "too many heavy tests at once");
+        assert!(
+            executor
+                .has
+                .iter()
+                .filter(|lease| is_serial(lease.test))
+                .count()
+                <= 1,
+            "two serial tests"
+        );
+        assert!(
+            executor.has.len() == 1 || !executor.has.iter().any(|lease| lease.alone),
+            "it is not alone"
+        );
+        let mut busy = BTreeSet::new();
+        for lease in self.executors.values().flat_map(|executor| &executor.has) {
+            let group = self.groups.get(&lease.test);
+            assert!(
+                group.is_none_or(|group| busy.insert(group)),
+                "two tests of a group at once"
+            );
+        }
+    }
+
+    fn remove(&mut self, executor: ExecutorId) {
+        let gone = self
+            .executors
+            .remove(&executor)
+            .expect("an executor that was there");
+        self.old
+            .extend(gone.has.into_iter().map(|lease| (executor, lease)));
+    }
+
+    fn leased(&self) -> Vec<(ExecutorId, Lease)> {
+        let of = |(&id, executor): (&ExecutorId, &Model)| {
+            executor
+                .has
+                .iter()
+                .map(move |&lease| (id, lease))
+                .collect::<Vec<_>>()
+        };
+        self.executors.iter().flat_map(of).collect()
+    }
+
+    fn answer(&mut self, (executor, lease): (ExecutorId, Lease), how: How) {
+        let has = &mut self.executors.get_mut(&executor).unwrap().has;
+        has.retain(|other| other.id != lease.id);
+        self.old.push((executor, lease));
+        self.handle(event(
+            executor,
+            ExecutorEventKind::Finished {
+                lease: lease.id,
+                ending: ending(how),
+            },
+        ));
+    }
+
+    /// Picks one of the executors that may be lost.
+    fn pick_executor(&self, index: usize) -> Option<ExecutorId> {
+        let executors: Vec<_> = self
+            .executors
+            .keys()
+            .copied()
+            .filter(|&id| id != HERE)
+            .collect();
+        pick(&executors, index)
+    }
+
+    fn step(&mut self, step: Step) {
+        match step {
+            Step::Find { tests, slow } if !self.all_found => {
+                let mut entries = Vec::new();
+                for (heavy, group) in tests {
+                    self.known += 1;
+                    let id = CaseId(self.known * 3);
+                    self.groups.extend(group.map(|group| (id, group)));
+                    entries.push(Entry {
+                        id,
+                        slow,
+                        heavy,
+                        serial: is_serial(id),
+                        group,
+                        history_key: 0,
+                    });
+                }
+                self.heavy.extend(
+                    entries
+                        .iter()
+                        .filter(|entry| entry.heavy)
+                        .map(|entry| entry.id),
+                );
+                self.handle(Input::Found(entries));
+            }
+            Step::Find { .. } => {}
+            Step::AllFound => {
+                self.all_found = true;
+                self.handle(Input::AllFound);
+            }
+            Step::Join {
+                credit,
+                max_heavy,
+                local,
+            } => self.join(credit, max_heavy, local),
+            Step::Credit { executor, credit } => {
+                if let Some(executor) = self.pick_executor(executor) {
+                    let entry = self.executors.get_mut(&executor).unwrap();
+                    // It keeps the leases that it already has.
+                    entry.credit = credit.max(entry.has.len());
+                    self.handle(event(executor, ExecutorEventKind::Ready { credit }));
+                }
+            }
+            Step::Start { lease } => {
+                if let Some((executor, lease)) = pick(&self.leased(), lease) {
+                    let name = Failed::nameless(lease.test, String::new()).name;
+                    self.handle(event(executor, fake::started(lease.id, name)));
+                }
+            }
+            Step::Finish { lease, how } => {
+                if let Some(of) = pick(&self.leased(), lease) {
+                    self.answer(of, how);
+                }
+            }
+            Step::Lose { executor, death } => {
+                if let Some(executor) = self.pick_executor(executor) {
+                    self.remove(executor);
+                    self.handle(event(
+                        executor,
+                        ExecutorEventKind::end(death, "lost".into()),
+                    ));
+                }
+            }
+            Step::Suspect { executor } => {
+                if let Some(executor) = self.pick_executor(executor) {
+                    self.handle(event(executor, ExecutorEventKind::Suspected));
+                }
+            }
+            Step::Recover { executor } => {
+                if let Some(executor) = self.pick_executor(executor) {
+                    self.handle(event(executor, ExecutorEventKind::Recovered));
+                }
+            }
+            Step::Late { lease } => {
+                if let Some((executor, lease)) = pick(&self.old, lease) {
+                    let ending = ending(How::Fail);
+                    self.handle(event(
+                        executor,
+                        ExecutorEventKind::Finished {
+                            lease: lease.id,
+                            ending,
+                        },
+                    ));
+                }
+            }
+            Step::Wait { millis } => {
+                self.now += Duration::from_millis(millis);
+                self.handle(Input::Tick);
+            }
+            Step::Read => self.read_case(),
+            Step::Stop { kill } => {
+                self.stopping = true;
+                self.handle(Input::Stop {
+                    reason: Some(StopReason::Interrupted),
+                    kill,
+                });
+            }
+        }
+    }
+
+    /// Ends the run without further faults: all executors answer their leases.
+    fn finish(&mut self) {
+        self.step(Step::AllFound);
+        while let Some(&of) = self.leased().first() {
+            self.answer(
+                of,
+                if self.stopping {
+                    How::Withdrawn
+                } else {
+                    How::Pass
+                },
+            );
+            // With many executors, a test that is for one of them alone waits for the next sweep.
+            if self.executors.len() > MAX_ALWAYS_SWEPT {
+                self.step(Step::Wait { millis: 0 });
+            }
+        }
+        while !self.unread.is_empty() {
+            self.read_case();
+        }
+    }
+
+    /// Ends the run with local executors only: no peer ever answers again.
+    fn finish_alone(&mut self) {
+        self.step(Step::AllFound);
+        for _ in 0..10_000 {
+            if self.over.is_some() {
+                return;
+            }
+            self.read_case();
+            match self
+                .leased()
+                .into_iter()
+                .find(|(executor, _)| self.executors[executor].local)
+            {
+                Some(of) => self.answer(of, How::Pass),
+                None => self.step(Step::Wait { millis: 10_000 }),
+            }
+        }
+        panic!("this machine makes no progress");
+    }
+}
+
+fn pick<T: Copy>(from: &[T], index: usize) -> Option<T> {
+    (!from.is_empty()).then(|| from[index % from.len()])
+}
+
+fn ending(how: How) -> LeaseResult {
+    match how {
+        How::Pass => LeaseResult::Judged(judged(Outcome::Pass, 100)),
+        How::Fail => LeaseResult::Judged(judged(Outcome::Fail, 100)),
+        How::Withdrawn => LeaseResult::Withdrawn,
+        How::Unable => unable(),
+    }
+}
+
+fn confirm() -> impl Strategy<Value = ConfirmFailures> {
+    prop_oneof![
+        Just(ConfirmFailures::Auto),
+        Just(ConfirmFailures::All),
+        Just(ConfirmFailures::Off)
+    ]
+}
+
+fn reruns() -> impl Strategy<Value = Reruns> {
+    (0..4_u32, 0..8_u64).prop_map(|(count, max_tests)| Reruns {
+        count: Some(count),
+        max_tests,
+        ..Reruns::default()
+    })
+}
+
+fn limit() -> impl Strategy<Value = FailureLimit> {
+    (0..6_u64, any::<bool>(), 0..4_usize).prop_map(|(failures, flaky_counts, jobs)| FailureLimit {
+        failures: NonZeroU64::new(failures),
+        flaky_counts,
+        local_slots: NonZeroUsize::new(jobs),
+    })
+}
+
+proptest! {
+    #[test]
+    fn every_test_gets_exactly_one_result_while_one_executor_stays(
+        steps in steps(), confirm in confirm(), reruns in reruns(), alone in any::<bool>(),
+    ) {
+        let mut world = World::new(confirm, reruns, FailureLimit::default());
+        for step in steps {
+            world.step(step);
+        }
+        if alone { world.finish_alone() } else { world.finish() }
+        prop_assert_eq!(world.over, Some(0));
+        prop_assert_eq!(world.results.len() as u64, world.known);
+    }
+
+    #[test]
+    fn every_test_gets_exactly_one_result_among_many_executors(
+        steps in steps(), confirm in confirm(), reruns in reruns(), credits in prop::collection::vec(0..2_usize, 24),
+    ) {
+        let mut world = World::new(confirm, reruns, FailureLimit::default());
+        credits.into_iter().for_each(|credit| world.join(credit, 1, false));
+        for step in steps {
+            world.step(step);
+        }
+        world.finish_alone();
+        prop_assert_eq!((world.over, world.results.len() as u64), (Some(0), world.known));
+    }
+
+    #[test]
+    fn without_local_jobs_every_test_gets_one_result_or_one_infrastructure_error(
+        steps in steps(), reruns in reruns(), infra_retries in 0..3_u32,
+    ) {
+        let mut world = World::with(SchedulerOptions { reruns, infra_retries, ..SchedulerOptions::default() });
+        world.handle(event(HERE, ExecutorEventKind::Ready { credit: 0 }));
+        for step in steps {
+            world.step(step);
+        }
+        while world.executors.len() > 1 {
+            world.step(Step::Lose { executor: 0, death: Some(Death::JobProcess) });
+        }
+        world.join(2, 1, false);
+        for _ in 0..20 {
+            world.step(Step::Wait { millis: 10_000 });
+            world.finish();
+        }
+        prop_assert_eq!((world.over, world.results.len() as u64), (Some(world.given_up), world.known));
+    }
+
+    #[test]
+    fn a_run_stops_at_its_limit_of_failures_and_not_before(
+        steps in steps(), confirm in confirm(), reruns in reruns(), limit in limit(), alone in any::<bool>(),
+    ) {
+        let mut world = World::new(confirm, reruns, limit);
+        for step in steps {
+            // A scheduler that is done does not count tests found later.
+            if world.over.is_none() || !matches!(step, Step::Find { .. }) {
+                world.step(step);
+            }
+        }
+        if alone { world.finish_alone() } else { world.finish() }
+        prop_assert_eq!(world.over, Some(world.known - world.results.len() as u64));
+        prop_assert!(world.stopping || world.results.len() as u64 == world.known);
+    }
+
+    #[test]
+    fn a_stopped_run_ends_once_its_leases_are_answered(
+        steps in steps(), at in any::<prop::sample::Index>(), kill in any::<bool>(), reruns in reruns(),
+    ) {
+        let mut world = World::new(ConfirmFailures::All, reruns, FailureLimit::default());
+        let at = at.index(steps.len() + 1);
+        for (position, step) in steps.into_iter().enumerate() {
+            if position == at {
+                world.step(Step::Stop { kill });
+            }
+            // A scheduler that is done does not count tests found later.
+            if world.over.is_none() || !matches!(step, Step::Find { .. }) {
+                world.step(step);
+            }
+        }
+        world.step(Step::Stop { kill: true });
+        world.finish();
+        prop_assert_eq!(world.over, Some(world.known - world.results.len() as u64));
+    }
+}
+
+#[test]
+fn many_tests_go_through_one_by_one() {
+    go_through_one_by_one(100);
+}
+
+#[test]
+#[ignore = "a long simulation: .ci/full"]
+fn a_million_tests_go_through_one_by_one() {
+    go_through_one_by_one(1000);
+}
+
+fn go_through_one_by_one(thousands: u64) {
+    let mut core = SchedulerCore::default();
+    let mut effects = Vec::new();
+    for batch in 0..thousands {
+        let entries = plain(batch * 1000..(batch + 1) * 1000);
+        core.handle(Instant::now(), Input::Found(entries), &mut effects);
+        effects.clear();
+    }
+    core.handle(Instant::now(), Input::AllFound, &mut effects);
+    let joined = Input::Joined {
+        executor: HERE,
+        place: Place::Local,
+        credit: 16,
+        max_heavy: 1,
+    };
+    core.handle(Instant::now(), joined, &mut effects);
+    let mut lease = 0;
+    while !effects
+        .iter()
+        .any(|effect| matches!(effect, Effect::Tell(AggregatorMsg::Over { .. })))
+    {
+        effects.clear();
+        lease += 1;
+        let lease = LeaseId(lease);
+        core.handle(
+            Instant::now(),
+            event(
+                HERE,
+                ExecutorEventKind::Finished {
+                    lease,
+                    ending: not_started(),
+                },
+            ),
+            &mut effects,
+        );
+    }
+    assert_eq!(lease, thousands * 1000);
+}

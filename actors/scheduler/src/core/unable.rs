@@ -1,0 +1,313 @@
+//! Tests that an executor cannot run.
+//!
+//! If a peer cannot run a test, another executor tries. A test that no peer can run is an infrastructure error, unless a
+//! peer that is away may yet come back for it.
+//!
+//! If this machine cannot run a test, the test fails. A report contains the test's name, which is part of the test case,
+//! and making a test case reads files. So that verdict waits until the case was read on another thread
+//! ([`Effect::ReadCase`]), and the end of the run waits for the verdict. If the run stops, it waits only for a short time.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::{Duration, Instant};
+
+use actix::Message;
+use flotilla_execution::executor::{ExecutorId, Failed, LeaseResult};
+use flotilla_messages::{Outcome, Place, Times, Why};
+
+use super::SchedulerCore;
+use super::effect::{CaseRead, Effect};
+use super::leases::Leased;
+use super::table::Index;
+use crate::aggregator::Attempt;
+
+/// A peer that answers this many consecutive leases with
+/// [`LeaseResult::Unable`](flotilla_execution::executor::LeaseResult::Unable) gets no more tests.
+const MAX_UNABLE: u32 = 3;
+/// With more waiting tests that cannot be sent, peers cost more than they help: each is offered all of them.
+const MAX_UNSENT: usize = 1000;
+
+impl SchedulerCore {
+    /// Handles a test that an executor cannot run. If this machine cannot run it, the test fails, as it would without
+    /// peers.
+    pub(super) fn was_unable(
+        &mut self,
+        leased: &Leased,
+        was_last: bool,
+        reason: String,
+        effects: &mut Vec<Effect>,
+    ) {
+        let Place::Peer(peer) = self.executors.place(leased.executor) else {
+            if !was_last {
+                // A copy runs on a peer.
+                self.leases.count_attempt(leased.index, leased.attempt);
+                return;
+            }
+            let unrun = Unrun {
+                reason: format!("cannot run the test: {reason}"),
+                attempt: leased.attempt,
+            };
+            self.fails_unrun(leased.index, unrun, effects);
+            return;
+        };
+        let Some(executor) = self.executors.get_mut(leased.executor) else {
+            return;
+        };
+        executor.unable += 1;
+        let worn_out = executor.unable >= MAX_UNABLE;
+        self.leave_to_others(leased, was_last, &peer, &reason);
+        if worn_out {
+            self.quarantine(&peer, &reason, effects);
+        }
+    }
+
+    /// Handles a test that cannot be sent to a peer.
+    pub(super) fn was_unsent(
+        &mut self,
+        leased: &Leased,
+        was_last: bool,
+        reason: &str,
+        effects: &mut Vec<Effect>,
+    ) {
+        let Place::Peer(peer) = self.executors.place(leased.executor) else {
+            self.was_unable(leased, was_last, reason.to_owned(), effects);
+            return;
+        };
+        self.leave_to_others(leased, was_last, &peer, reason);
+        if self.refusals.waiting() > MAX_UNSENT {
+            self.quarantine(
+                &peer,
+                &format!("more than {MAX_UNSENT} tests need files that it lacks: {reason}"),
+                effects,
+            );
+        }
+    }
+
+    fn leave_to_others(&mut self, leased: &Leased, was_last: bool, peer: &str, reason: &str) {
+        log::debug!(
+            "{peer} cannot run {:?}: {reason}",
+            self.table.id(leased.index)
+        );
+        self.leases.count_attempt(leased.index, leased.attempt);
+        self.refusals
+            .add(leased.index, leased.executor, format!("{peer}: {reason}"));
+        if was_last {
+            let reasons = self.refusals.reasons(leased.index);
+            self.reasons.insert(leased.index, Why::Unable { reasons });
+            self.refusals.wait(leased.index);
+        }
+    }
+
+    /// Whether this executor was unable to run this test, or is a peer and the test was brought home because it was late.
+    pub(super) fn was_unable_to(&self, executor: ExecutorId, index: Index) -> bool {
+        let is_kept_local = self.strikes.is_kept_local(index) && self.executors.has_local();
+        self.refusals.has(index, executor) || (is_kept_local && !self.executors.is_local(executor))
+    }
+
+    /// Whether only peers run tests, and all that have joined were unable to run this one.
+    pub(super) fn is_refused_by_all(&self, index: Index) -> bool {
+        let mut peers = self
+            .executors
+            .iter()
+            .filter(|(_, executor)| !executor.is_local())
+            .peekable();
+        !self.executors.has_local()
+            && peers.peek().is_some()
+            && peers.all(|(peer, _)| self.refusals.has(index, peer))
+    }
+
+    /// Gives up the tests that all peers were unable to run, once nothing else is left and no other peer is awaited.
+    pub(super) fn give_up_refused(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        let busy = !self.all_found
+            || self.table.waiting() > 0
+            || self.leases.live() > 0
+            || self.any_is_checked();
+        if busy || self.executors.is_empty() {
+            return;
+        }
+        let is_awaited = self
+            .absences
+            .is_any_awaited(now, self.executors.len() - self.executors.local().count());
+        for index in std::mem::take(&mut self.refusals.waiting) {
+            if self.give_up_suspect(index, effects) {
+                continue;
+            }
+            if !is_awaited && self.is_refused_by_all(index) {
+                let reasons = self.refusals.reasons(index);
+                effects.push(
+                    self.given_up(index, format!("no peer can run it: {}", reasons.join("; "))),
+                );
+            } else {
+                self.refusals.wait(index);
+            }
+        }
+    }
+
+    /// Ends this test without a result from an executor. The verdict follows once the test case was read.
+    fn fails_unrun(&mut self, index: Index, unrun: Unrun, effects: &mut Vec<Effect>) {
+        if self.take_verdict(index) {
+            let test = self.table.id(index);
+            self.unrun.insert(test, unrun);
+            effects.push(Effect::ReadCase(test));
+        }
+    }
+
+    /// Gives the verdict after the test case was read, or could not be read.
+    pub(super) fn case_read(
+        &mut self,
+        CaseRead { test, case }: CaseRead,
+        effects: &mut Vec<Effect>,
+    ) {
+        let Some(Unrun { reason, attempt }) = self.unrun.remove(&test) else {
+            return;
+        };
+        let failed = match case {
+            Ok(case) => Failed::new(*case, reason),
+            Err(Some(unrunnable)) => {
+                let name = unrunnable.name;
+                let id = unrunnable.id;
+                Failed {
+                    name,
+                    id,
+                    case: None,
+                    outcome: Outcome::Fail,
+                    reason,
+                    changed: Default::default(),
+                }
+            }
+            Err(None) => Failed::nameless(test, reason),
+        };
+        let ending = LeaseResult::Failed(Box::new(failed));
+        let attempt = Attempt {
+            ending,
+            place: Place::Local,
+            number: attempt,
+            times: Times::default(),
+        };
+        self.give_verdict(test, attempt, Vec::new(), None, effects);
+    }
+
+    /// Gives the verdicts without names if the run stops and the disk does not respond in time.
+    pub(super) fn give_up_reading(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        if !self.ending.is_patience_over(now) {
+            return;
+        }
+        while let Some(&test) = self.unrun.keys().next() {
+            self.case_read(
+                CaseRead {
+                    test,
+                    case: Err(None),
+                },
+                effects,
+            );
+        }
+    }
+}
+
+/// A verdict that waits for its test case.
+pub(super) struct Unrun {
+    reason: String,
+    /// The number of the test's last attempt, from 1.
+    attempt: u32,
+}
+
+/// Which executors were unable to run which tests, and the tests that wait for another executor.
+#[derive(Default)]
+pub(super) struct Refusals {
+    reasons: BTreeMap<Index, BTreeMap<ExecutorId, String>>,
+    /// Tests that wait for an executor that may run them, first come first. Suspects wait here too.
+    waiting: VecDeque<Index>,
+}
+
+impl Refusals {
+    /// Records that the executor cannot run the test. `reason` names the peer.
+    fn add(&mut self, index: Index, executor: ExecutorId, reason: String) {
+        self.reasons
+            .entry(index)
+            .or_default()
+            .insert(executor, reason);
+    }
+
+    /// Whether this executor was unable to run this test.
+    fn has(&self, index: Index, executor: ExecutorId) -> bool {
+        self.reasons
+            .get(&index)
+            .is_some_and(|reasons| reasons.contains_key(&executor))
+    }
+
+    /// Returns why executors were unable to run this test, in the order of their numbers.
+    fn reasons(&self, index: Index) -> Vec<String> {
+        let reasons = self.reasons.get(&index).into_iter();
+        reasons.flat_map(BTreeMap::values).cloned().collect()
+    }
+
+    /// Queues the test for another executor.
+    pub(super) fn wait(&mut self, index: Index) {
+        self.waiting.push_back(index);
+    }
+
+    /// Returns the first waiting test that `may` run now.
+    pub(super) fn first(&self, may: impl Fn(Index) -> bool) -> Option<Index> {
+        self.waiting.iter().copied().find(|&index| may(index))
+    }
+
+    /// Removes a test from the queue, because it was leased.
+    pub(super) fn leased(&mut self, index: Index) {
+        if let Some(at) = self.waiting.iter().position(|&waits| waits == index) {
+            self.waiting.remove(at);
+        }
+    }
+
+    /// Returns the number of waiting tests.
+    pub(super) fn waiting(&self) -> usize {
+        self.waiting.len()
+    }
+}
+
+/// The peers that a run without local slots has not given up.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Message)]
+#[rtype(result = "()")]
+pub struct Candidates {
+    /// The number of these peers, including those that have joined. So it is still right when the scheduler learns of a loss.
+    pub peers: usize,
+    /// Whether some of them have not been dialled yet.
+    pub reserve: bool,
+    /// How long one that is away is waited for (`--infra-wait`).
+    pub wait: Duration,
+}
+
+/// Whether it is worth waiting for a peer.
+#[derive(Default)]
+pub(super) struct Absences {
+    candidates: Candidates,
+    /// When the latest absence began.
+    since: Option<Instant>,
+}
+
+impl Absences {
+    /// Takes the current candidates. One that is new, or has left the reserve, is absent until it joins.
+    pub(super) fn set(&mut self, now: Instant, candidates: Candidates) {
+        if candidates.peers > self.candidates.peers || self.candidates.reserve {
+            self.begin(now);
+        }
+        self.candidates = candidates;
+    }
+
+    /// Records that a peer is away from now on.
+    pub(super) fn begin(&mut self, now: Instant) {
+        self.since = Some(now);
+    }
+
+    /// Whether a peer besides the `present` ones may still come.
+    fn is_any_awaited(&self, now: Instant, present: usize) -> bool {
+        let Candidates {
+            peers,
+            reserve,
+            wait,
+        } = self.candidates;
+        reserve
+            || (present < peers
+                && self
+                    .since
+                    .is_some_and(|since| now.saturating_duration_since(since) < wait))
+    }
+}

@@ -1,0 +1,94 @@
+//! The scheduling options of a run.
+
+use std::num::{NonZeroU64, NonZeroUsize};
+use std::time::Duration;
+
+/// How a run schedules its tests. By default, nothing runs again, no number of failures ends the run, and no durations are
+/// known.
+pub struct SchedulerOptions {
+    /// Which unexpected results of peers are confirmed.
+    pub confirm_failures: ConfirmFailures,
+    /// Which tests run again.
+    pub reruns: Reruns,
+    /// How many failures end the run.
+    pub failure_limit: FailureLimit,
+    /// The number of isolated attempts for a test that is suspected of killing executors.
+    pub infra_retries: u32,
+    /// Whether tests start in the order in which they are found (`--no-sorting`, `--shuffle`).
+    pub unsorted: bool,
+    /// Returns how long the test with this [`history_key`](flotilla_messages::Entry::history_key) took in earlier runs.
+    /// The scheduler calls it once for each test that is found, so it must not wait for a disk.
+    pub expected_duration: Box<dyn Fn(u64) -> Option<Duration>>,
+}
+
+impl Default for SchedulerOptions {
+    fn default() -> Self {
+        Self {
+            confirm_failures: ConfirmFailures::default(),
+            reruns: Reruns::default(),
+            failure_limit: FailureLimit::default(),
+            infra_retries: INFRA_RETRIES,
+            unsorted: false,
+            expected_duration: Box::new(|_| None),
+        }
+    }
+}
+
+/// Which unexpected results of peers are confirmed on this machine before they count (`--confirm-failures`).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ConfirmFailures {
+    /// All unexpected results until twenty are confirmed; from then on, only those of peers that were found to differ,
+    /// and those that confinement may have caused.
+    #[default]
+    Auto,
+    /// Every unexpected result of a peer.
+    All,
+    /// None: every result of a peer counts as it is.
+    Off,
+}
+
+/// The number of failures to confirm with [`ConfirmFailures::Auto`]: enough to notice a peer that differs, and few
+/// enough that a broken engine does not fail every test here once more.
+pub(crate) const AUTO_CONFIRMED: u32 = 20;
+
+impl ConfirmFailures {
+    /// Whether another failure should be confirmed after this many.
+    pub(super) fn one_more(self, confirmed: u32) -> bool {
+        match self {
+            Self::Auto => confirmed < AUTO_CONFIRMED,
+            Self::All => true,
+            Self::Off => false,
+        }
+    }
+}
+
+/// The default number of attempts on its own for a test that is suspected of killing executors (`--infra-retries`).
+pub const INFRA_RETRIES: u32 = 3;
+
+/// How often tests with unexpected outcomes run again, and for how many tests.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Reruns {
+    /// Maximum number of attempts after the first one that counts; the first expected outcome ends them
+    /// (`--rerun-failures-count`). 0: no reruns. `None`: [the test's own number](flotilla_messages::TestCase::retries),
+    /// or none.
+    pub count: Option<u32>,
+    /// Maximum number of tests that are unexpected in their first attempt (`--rerun-failures-max`). If there are more,
+    /// the engine is broken and not its tests: there are no more reruns, and the tests that waited for one have
+    /// failed.
+    pub max_tests: u64,
+    /// Whether a serial test that fails beside others gets no attempt alone, because the run looks for rare failures.
+    pub never_alone: bool,
+}
+
+/// The number of failures that ends a run early (`--exit-after-n-failures`).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct FailureLimit {
+    /// The run stops at this many failures: unexpected verdicts, and flaky ones if these count. When reruns could
+    /// decide whether the limit is reached, they go first. `None`: no limit.
+    pub failures: Option<NonZeroU64>,
+    /// Whether a flaky test counts as a failure.
+    pub flaky_counts: bool,
+    /// The number of slots of this machine, if it must start no test after the last failure: near the limit, it gets no
+    /// tests ahead then, since it starts them before the scheduler knows how the last one ended.
+    pub local_slots: Option<NonZeroUsize>,
+}
