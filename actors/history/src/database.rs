@@ -397,7 +397,9 @@ fn lacks_locks(path: &Path) -> bool {
         return false;
     };
     let lacks_them = lacks_record_locks(&file);
-    let _ = fs::remove_file(&probe);
+    if let Err(error) = fs::remove_file(&probe) {
+        log::debug!("cannot remove {}: {error}", probe.display());
+    }
     lacks_them
 }
 

@@ -499,7 +499,7 @@ fn a_history_is_read_where_nothing_may_be_written() {
         .unwrap();
     let allow = |file, directory| {
         let set = |path: &Path, mode| {
-            fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap()
+            fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
         };
         set(&place.path(), file);
         place

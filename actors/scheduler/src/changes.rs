@@ -299,7 +299,7 @@ impl InputWatch {
                     ));
                 }
                 MAX_NAMED => {
-                    self.notice("more inputs have changed; only the verdicts name them".into())
+                    self.notice("more inputs have changed; only the verdicts name them".into());
                 }
                 _ => {}
             }

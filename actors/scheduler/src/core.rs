@@ -288,7 +288,7 @@ impl SchedulerCore {
                 }
             }
             ExecutorEventKind::Finished { lease, ending } => {
-                self.finished(now, id, lease, ending, effects)
+                self.finished(now, id, lease, ending, effects);
             }
             ExecutorEventKind::Suspected => {
                 executor.suspected = true;
@@ -299,7 +299,7 @@ impl SchedulerCore {
             ExecutorEventKind::Recovered => executor.suspected = false,
             ExecutorEventKind::Lost { reason } => self.lost(now, id, None, &reason, effects),
             ExecutorEventKind::Died { death, reason } => {
-                self.lost(now, id, Some(death), &reason, effects)
+                self.lost(now, id, Some(death), &reason, effects);
             }
         }
     }

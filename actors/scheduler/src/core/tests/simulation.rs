@@ -283,7 +283,7 @@ impl World {
                     self.stopping = true;
                 }
                 Effect::Tell(AggregatorMsg::Over { not_run, .. }) => {
-                    self.over = Some(not_run.len() as u64)
+                    self.over = Some(not_run.len() as u64);
                 }
                 Effect::Stuck { .. } => panic!("stuck although one executor stays"),
                 _ => {}
