@@ -21,7 +21,7 @@ use super::table::Index;
 use crate::aggregator::Attempt;
 
 /// A peer that answers this many consecutive leases with
-/// [`LeaseResult::Unable`](flotilla_execution::executor::LeaseResult::Unable) gets no more tests.
+/// [`LeaseResult::Unable`] gets no more tests.
 const MAX_UNABLE: u32 = 3;
 /// With more waiting tests that cannot be sent, peers cost more than they help: each is offered all of them.
 const MAX_UNSENT: usize = 1000;
