@@ -27,7 +27,9 @@ use crate::pairing::{Pairing, PairingDependencies};
 use crate::ports::{Listeners, Ports};
 use crate::registry::{PeerRegistry, RegistryCore, RegistryDependencies};
 use crate::status::{StatusDependencies, StatusHandler};
-use crate::work::{self, DaemonParts, Peers, WorkDependencies, WorkHandler, WorkSettings};
+use crate::work::{
+    self, ConfinementError, DaemonParts, Peers, WorkDependencies, WorkHandler, WorkSettings,
+};
 use crate::{DaemonEvent, Observer, Stop};
 
 /// The maximum time that a shutdown waits until the last messages are sent.
@@ -346,7 +348,7 @@ async fn confinement(
     home: &Home,
     settings: &WorkSettings,
     warnings: &mut Vec<String>,
-) -> Result<Confinement, String> {
+) -> Result<Confinement, ConfinementError> {
     match work::confinement(home.path(), settings, guest_user()).await {
         Ok(best) => {
             log::info!(target: "work", "{}", best.warning.as_deref().unwrap_or("confinement is full"));

@@ -31,7 +31,9 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::DaemonEvent;
-use super::work::{self, SweepInputs, WorkDependencies, WorkHandler, WorkSettings};
+use super::work::{
+    self, ConfinementError, SweepInputs, WorkDependencies, WorkHandler, WorkSettings,
+};
 use crate::Stop;
 
 /// How long a worker waits for the first part of the store: the worker of the last run may still be cleaning up.
@@ -74,9 +76,9 @@ pub enum WorkerError {
         /// The system's error.
         source: io::Error,
     },
-    /// No job process can be started; the reason.
-    #[error("{0}")]
-    Host(String),
+    /// No job process  can be started.
+    #[error(transparent)]
+    Confinement(#[from] ConfinementError),
     /// There is no runner at this place, or it has refused the worker.
     #[error("cannot work for a runner at {place}: {reason}")]
     Runner {
@@ -122,7 +124,12 @@ pub async fn serve_runner(
     };
     // An actor that has died needs no message.
     let _ = port.handler.send(Stop { reason }).await;
-    let _ = timeout(CLOSE_TIMEOUT, port.link.open.drained()).await;
+    if timeout(CLOSE_TIMEOUT, port.link.open.drained())
+        .await
+        .is_err()
+    {
+        log::debug!("not waiting any longer for a runner that does not read");
+    }
     result
 }
 
@@ -185,7 +192,7 @@ impl WorkPort {
             Err(_) if guest_user().is_some() => work::confinement(part, &settings, None).await,
             best => best,
         };
-        let confinement = best.map_err(WorkerError::Host)?.confinement;
+        let confinement = best?.confinement;
         let hello = Hello {
             confinement: Some(confinement.extent),
             name: host_name(),
@@ -213,14 +220,12 @@ impl WorkPort {
         let (dying, died) = unbounded_channel();
         let watch = DeathWatch::new("WorkHandler", dying);
         let handler = WorkHandler::new(dependencies, watch).start();
-        Ok((
-            Self {
-                handler,
-                link,
-                links: 0,
-            },
-            died,
-        ))
+        let port = Self {
+            handler,
+            link,
+            links: 0,
+        };
+        Ok((port, died))
     }
 
     async fn serve_all(&mut self, runner: RunnerAt) -> Result<(), WorkerError> {
@@ -276,6 +281,7 @@ impl WorkPort {
             Rc::clone(&self.link),
             self.handler.clone().recipient(),
         );
+        // Nothing is ever sent: the channel closes when the link drops its stream.
         let _ = closed.await;
     }
 }

@@ -27,7 +27,7 @@ use flotilla_os::unix_seconds;
 use flotilla_runtime::DeathWatch;
 
 use self::durations::{Changes, Durations};
-use self::load::Claims;
+use self::load::{Claims};
 use crate::pairing::{BeginPairing, CodesCompared, EndPairing, GetPairingEvents, Pairing};
 use crate::ports::{GetPortView, port_view};
 use crate::registry::{self, GetHeardKey, GetPeers, PeerRegistry, PeerSnapshot, Unresponsive};

@@ -10,11 +10,329 @@
 //! Invariants: without a running `peerd pair`, no link for pairing stays open. A nonce is revealed only to a machine
 //! that has committed to its own. A key is approved only after people at both machines have confirmed the code.
 
-mod actor;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use actix::fut::wrap_future;
+use actix::{Actor, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message};
+use flotilla_messages::Fingerprint;
+use flotilla_messages::port::local::{PEERS_A_PAGE, PairWith, PairingEvent};
+use flotilla_messages::port::status::StatusMessage;
+use flotilla_messages::untrusted::{NAME, untrusted_text};
+use flotilla_net::discovery::{AddStaticPeer, Discovery};
+use flotilla_net::link::{
+    AllowMessages, Close, Link, LinkEvent, LinkId, LinkNews, SHUTTING_DOWN, SendMessage,
+};
+use flotilla_net::membership::Peer;
+use flotilla_net::trust::{Command, TrustStore};
+use flotilla_runtime::shell::CoreActor;
+use flotilla_runtime::{DeathWatch, reactor_now};
+
+use self::core::{COMPARISON, Caller, Candidate, Effect, Input, PairingCore};
+use crate::DaemonEvent;
+use crate::ports::Port;
+use crate::registry::{self, GetPairingPeers, PeerRegistry};
+
 mod core;
 #[cfg(test)]
 mod simulation;
 
-pub use actor::{
-    BeginPairing, CodesCompared, EndPairing, GetPairingEvents, Pairing, PairingDependencies,
-};
+/// How often the machines that wait to be paired are looked up.
+const LOOK: Duration = Duration::from_millis(250);
+/// The messages that a machine may send after Hello: commitment, nonce and answer.
+const MESSAGES: u8 = 3;
+
+/// The actor that pairs this machine with others. Idle unless `peerd pair` runs.
+pub struct Pairing {
+    core: PairingCore,
+    dependencies: PairingDependencies,
+    links: BTreeMap<LinkId, Addr<Link<StatusMessage>>>,
+    /// The client for which this machine is being paired.
+    client: Option<LinkId>,
+    /// The key to pair with, if it was chosen.
+    only: Option<Fingerprint>,
+    /// Whether [`Self::look`] will be called again.
+    looks: bool,
+    effects: Vec<Effect>,
+    _watch: DeathWatch<DaemonEvent>,
+}
+
+/// The parts of the daemon that the actor uses.
+pub struct PairingDependencies {
+    /// This machine's fingerprint.
+    pub own: Fingerprint,
+    /// Dials links for pairing.
+    pub port: Port,
+    /// The actor that keeps trust.
+    pub trust: Addr<TrustStore>,
+    /// The actor that knows all peers.
+    pub registry: Addr<PeerRegistry>,
+    /// Discovery, with the UDP port that all peers share; `None` if it is off.
+    pub discovery: Option<(Addr<Discovery>, u16)>,
+}
+
+/// A client wants to pair this machine.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Result<(), PairingError>")]
+pub struct BeginPairing {
+    /// The client's link.
+    pub client: LinkId,
+    /// The machine to pair with; `None`: all that want to.
+    pub with: Option<PairWith>,
+}
+
+/// Why pairing cannot begin.
+#[derive(Debug, thiserror::Error)]
+pub enum PairingError {
+    /// Another client is pairing this machine.
+    #[error("`peerd pair` is already running on this machine")]
+    Running,
+    /// There is no seed for the nonces.
+    #[error("no random numbers from the system: {0}")]
+    Random(#[from] getrandom::Error),
+}
+
+/// A client has gone. Ends the pairing that it has begun, if any.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "()")]
+pub struct EndPairing(pub LinkId);
+
+/// Requests what has happened since [`BeginPairing`], without the first events.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Vec<PairingEvent>")]
+pub struct GetPairingEvents {
+    /// Number of events to leave out.
+    pub after: usize,
+}
+
+/// A person has compared the codes of an attempt.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "()")]
+pub struct CodesCompared {
+    /// The number of the attempt.
+    pub attempt: u32,
+    /// Whether both machines show the same code.
+    pub same: bool,
+}
+
+impl Pairing {
+    /// Creates the actor.
+    pub fn new(dependencies: PairingDependencies, watch: DeathWatch<DaemonEvent>) -> Self {
+        Self {
+            core: PairingCore::new(dependencies.own, reactor_now(), fastrand::Rng::new()),
+            dependencies,
+            links: BTreeMap::new(),
+            client: None,
+            only: None,
+            looks: false,
+            effects: Vec::new(),
+            _watch: watch,
+        }
+    }
+
+    /// Looks up the machines that wait to be paired, again and again while this one does.
+    fn look(&mut self, context: &mut Context<Self>) {
+        self.looks = self.core.is_active();
+        if !self.looks {
+            self.dependencies
+                .registry
+                .do_send(registry::Input::Pairing(false));
+            return;
+        }
+        let peers = wrap_future::<_, Self>(
+            self.dependencies
+                .registry
+                .send(GetPairingPeers { only: self.only }),
+        );
+        context.spawn(peers.map(|peers, this, context| {
+            let peers = peers.unwrap_or_default();
+            this.input(
+                Input::Candidates(peers.iter().map(candidate).collect()),
+                context,
+            );
+            context.run_later(LOOK, Self::look);
+        }));
+    }
+}
+
+fn candidate(peer: &Peer) -> Candidate {
+    Candidate {
+        key: peer.fingerprint,
+        name: peer.presence.label.name.shown(),
+        addresses: peer.status_addresses().collect(),
+    }
+}
+
+impl CoreActor for Pairing {
+    type Input = Input;
+    type Effect = Effect;
+
+    fn effects(&mut self) -> &mut Vec<Effect> {
+        &mut self.effects
+    }
+
+    fn step(&mut self, now: Instant, input: Input, effects: &mut Vec<Effect>) {
+        self.core.handle(now, input, effects);
+    }
+
+    fn perform(&mut self, effect: Effect, context: &mut Context<Self>) {
+        match effect {
+            Effect::Connect {
+                number,
+                address,
+                expected,
+            } => {
+                let owner = context.address().recipient();
+                let link = self
+                    .dependencies
+                    .port
+                    .dial(number, address, expected, owner);
+                self.links.insert(LinkId::Dialled(number), link);
+            }
+            Effect::Allow(link) => {
+                if let Some(link) = self.links.get(&link) {
+                    // The core ends the attempt earlier.
+                    link.do_send(AllowMessages {
+                        messages: MESSAGES,
+                        time: 3 * COMPARISON,
+                    });
+                }
+            }
+            Effect::Send { link, message } => {
+                if let Some(link) = self.links.get(&link) {
+                    link.do_send(SendMessage(StatusMessage::Pairing(message)));
+                }
+            }
+            Effect::Close { link, reason } => {
+                if let Some(link) = self.links.get(&link) {
+                    link.do_send(Close {
+                        reason: reason.to_owned(),
+                    });
+                }
+            }
+            Effect::Approve(key) => {
+                let approved =
+                    wrap_future::<_, Self>(self.dependencies.trust.send(Command::Approve(key)));
+                context.spawn(approved.map(|approved, this, context| {
+                    let refusal = match approved {
+                        Ok(Ok(_)) => None,
+                        Ok(Err(error)) => Some(error.to_string()),
+                        Err(_) => Some(SHUTTING_DOWN.to_owned()),
+                    };
+                    this.input(Input::Approved { refusal }, context);
+                }));
+            }
+            Effect::Introduce(mut address) => {
+                if let Some((discovery, port)) = &self.dependencies.discovery {
+                    address.set_port(*port);
+                    discovery.do_send(AddStaticPeer(address));
+                }
+            }
+        }
+    }
+}
+
+impl Actor for Pairing {
+    type Context = Context<Self>;
+}
+
+impl Handler<LinkNews<StatusMessage>> for Pairing {
+    type Result = ();
+
+    fn handle(
+        &mut self,
+        LinkNews { link, what }: LinkNews<StatusMessage>,
+        context: &mut Self::Context,
+    ) {
+        let input = match what {
+            LinkEvent::Up(up) => {
+                self.links.insert(link, up.link);
+                let name = untrusted_text(&up.hello.name, NAME);
+                let caller = Caller {
+                    key: up.key.to_bytes(),
+                    fingerprint: up.peer,
+                    address: up.address,
+                    name: Some(name).filter(|name| !name.is_empty()),
+                };
+                Input::Up { link, caller }
+            }
+            LinkEvent::Message(StatusMessage::Pairing(message)) => Input::Message { link, message },
+            // Only messages of pairing count on these links.
+            LinkEvent::Message(_) | LinkEvent::Suspected | LinkEvent::Recovered => return,
+            LinkEvent::Ended(end) => {
+                self.links.remove(&link);
+                Input::Ended { link, end }
+            }
+        };
+        self.input(input, context);
+    }
+}
+
+impl Handler<BeginPairing> for Pairing {
+    type Result = Result<(), PairingError>;
+
+    fn handle(
+        &mut self,
+        BeginPairing { client, with }: BeginPairing,
+        context: &mut Self::Context,
+    ) -> Self::Result {
+        if self.client.is_some() {
+            return Err(PairingError::Running);
+        }
+        let mut seed = [0; 32];
+        getrandom::fill(&mut seed)?;
+        self.client = Some(client);
+        self.only = match with {
+            Some(PairWith::Key(key)) => Some(key),
+            Some(PairWith::Address(_)) | None => None,
+        };
+        self.input(Input::Begin { seed, with }, context);
+        self.dependencies
+            .registry
+            .do_send(registry::Input::Pairing(true));
+        if !self.looks {
+            self.look(context);
+        }
+        Ok(())
+    }
+}
+
+impl Handler<EndPairing> for Pairing {
+    type Result = ();
+
+    fn handle(&mut self, EndPairing(client): EndPairing, context: &mut Self::Context) {
+        if self.client == Some(client) {
+            self.client = None;
+            self.input(Input::End, context);
+        }
+    }
+}
+
+impl Handler<GetPairingEvents> for Pairing {
+    type Result = Vec<PairingEvent>;
+
+    fn handle(
+        &mut self,
+        GetPairingEvents { after }: GetPairingEvents,
+        _: &mut Self::Context,
+    ) -> Self::Result {
+        self.core
+            .events(after)
+            .iter()
+            .take(PEERS_A_PAGE)
+            .cloned()
+            .collect()
+    }
+}
+
+impl Handler<CodesCompared> for Pairing {
+    type Result = ();
+
+    fn handle(
+        &mut self,
+        CodesCompared { attempt, same }: CodesCompared,
+        context: &mut Self::Context,
+    ) {
+        self.input(Input::Compared { attempt, same }, context);
+    }
+}

@@ -31,7 +31,7 @@ pub struct PeerRecord {
     pub has_refused: bool,
     /// Its load, as it reported it.
     pub load: Option<Load>,
-    /// Its speed as reported by runners, in thousandths of one job slot of this machine.
+    /// Its speed as reported by runners, in thousandths of one slot of this machine.
     pub performance: Option<u32>,
     /// Its last refusal of a run, as reported by runners.
     pub refusal: Option<RunRefusal>,

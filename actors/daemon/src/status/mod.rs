@@ -4,18 +4,285 @@
 //! [`StatusHandler`] is its actor: it owns the listener and the links, passes statements on to the trust
 //! store, and reports to the registry. For people who watch, it also collects the activity of neighbours.
 
+use std::collections::BTreeMap;
+
+use actix::fut::wrap_future;
+use actix::{
+    Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message,
+    MessageResult, ResponseActFuture,
+};
+use flotilla_messages::Fingerprint;
+use flotilla_messages::port::activity::{Activities, Activity};
+use flotilla_messages::port::local::PortView;
+use flotilla_messages::port::status::{StatusMessage, WatchMessage};
+use flotilla_net::link::{
+    ChangeOwner, Close, Link, LinkEvent, LinkId, LinkNews, Listening, SendMessage,
+};
+use flotilla_net::trust::{GetStatements, TrustInput, TrustOrder, TrustStore};
+use flotilla_os::unix_seconds;
+use flotilla_runtime::DeathWatch;
+
+use self::watching::{Watching};
+use crate::pairing::Pairing;
+use crate::ports::{GetPortView, Port, port_view};
+use crate::registry::PeerRegistry;
+use crate::{DaemonEvent, Route, Stop};
+
 mod bounds;
 mod core;
-#[cfg(test)]
-mod core_tests;
-mod effect;
-mod handler;
+
 #[cfg(test)]
 mod simulation;
 mod watching;
 
 pub use bounds::{FULL_MESH, KEPT_DIALLED, MAX_DIALLED};
-pub use core::StatusCore;
-pub use effect::{Effect, Input, LinkReport, Twin};
-pub(crate) use handler::StatusDependencies;
-pub use handler::{GetActivities, OwnActivity, StatusHandler};
+pub use core::{Effect, Input, LinkReport, StatusCore, Twin};
+
+/// The actor that keeps the links between daemons.
+pub struct StatusHandler {
+    core: StatusCore,
+    watching: Watching,
+    dependencies: StatusDependencies,
+    links: BTreeMap<LinkId, Addr<Link<StatusMessage>>>,
+    /// `None` once the actor is stopping.
+    listening: Option<Listening>,
+    _watch: DeathWatch<DaemonEvent>,
+}
+
+/// The parts of the daemon that a [`StatusHandler`] uses.
+pub(crate) struct StatusDependencies {
+    /// Dials other daemons.
+    pub port: Port,
+    /// Redirects connections.
+    pub route: Route,
+    /// Receives what peers say about trust.
+    pub trust: Addr<TrustStore>,
+    /// Receives the reports about links.
+    pub registry: Addr<PeerRegistry>,
+    /// Takes over the accepted links that are for pairing.
+    pub pairing: Addr<Pairing>,
+}
+
+/// A request to the trust store that must be finished before the next message of a link is read.
+type Pending = ResponseActFuture<StatusHandler, ()>;
+
+/// The activity of this machine has changed.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "()")]
+pub struct OwnActivity(pub Activity);
+
+/// Asks what this machine and its neighbours are doing.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Activities")]
+pub struct GetActivities;
+
+impl StatusHandler {
+    /// Creates the actor of this listener.
+    pub(crate) fn new(
+        own: Fingerprint,
+        listening: Listening,
+        dependencies: StatusDependencies,
+        watch: DeathWatch<DaemonEvent>,
+    ) -> Self {
+        let core = StatusCore::new(own, dependencies.port.settings.hello.boot);
+        let listening = Some(listening);
+        Self {
+            core,
+            watching: Watching::default(),
+            dependencies,
+            links: BTreeMap::new(),
+            listening,
+            _watch: watch,
+        }
+    }
+
+    /// Handles an input. The next message of the same link must not be read before the returned future is ready, so
+    /// that a peer cannot ask faster than it is answered.
+    fn input(&mut self, input: Input, context: &mut Context<Self>) -> Option<Pending> {
+        let mut effects = Vec::new();
+        self.core.handle(input, &mut effects);
+        let mut pending = None;
+        for effect in effects {
+            // One message leads to at most one request.
+            pending = self.perform(effect, context).or(pending);
+        }
+        pending
+    }
+
+    fn perform(&mut self, effect: Effect, context: &mut Context<Self>) -> Option<Pending> {
+        match effect {
+            Effect::Connect {
+                number,
+                address,
+                expected,
+            } => {
+                let owner = context.address().recipient();
+                let address = self.dependencies.route.lead(address);
+                let link = self
+                    .dependencies
+                    .port
+                    .dial(number, address, Some(expected), owner);
+                self.links.insert(LinkId::Dialled(number), link);
+            }
+            Effect::Send { link, message } => self.send(link, message),
+            Effect::Close { link, reason } => {
+                if let Some(link) = self.links.get(&link) {
+                    link.do_send(Close { reason });
+                }
+            }
+            // These also follow from inputs for which nobody waits.
+            Effect::Trust(input @ (TrustInput::LinkUp(_) | TrustInput::LinkDown(_))) => {
+                self.dependencies.trust.do_send(input)
+            }
+            Effect::Trust(input) => {
+                let handled = wrap_future(self.dependencies.trust.send(input));
+                // If the actor is gone, the daemon ends anyway.
+                return Some(Box::pin(handled.map(|_, _, _| ())));
+            }
+            Effect::Wanted { link, issuers } => {
+                let wanted =
+                    wrap_future::<_, Self>(self.dependencies.trust.send(GetStatements(issuers)));
+                return Some(Box::pin(wanted.map(move |statements, this, _| {
+                    for statement in statements.unwrap_or_default() {
+                        this.send(link, StatusMessage::Statement(statement));
+                    }
+                })));
+            }
+            Effect::Report(report) => self.dependencies.registry.do_send(report),
+            Effect::Watch(link, message) => {
+                let outbox = self.watching.message(unix_seconds(), link, message);
+                self.send_watch(outbox);
+            }
+        }
+        None
+    }
+
+    fn send_watch(&self, outbox: Vec<(LinkId, WatchMessage)>) {
+        for (link, message) in outbox {
+            self.send(link, StatusMessage::Watch(message));
+        }
+    }
+
+    /// Sends a message. The link limits what waits to be sent, and closes if its peer does not read.
+    fn send(&self, link: LinkId, message: StatusMessage) {
+        if let Some(link) = self.links.get(&link) {
+            link.do_send(SendMessage(message));
+        }
+    }
+}
+
+impl Actor for StatusHandler {
+    type Context = Context<Self>;
+}
+
+impl Handler<LinkNews<StatusMessage>> for StatusHandler {
+    type Result = ResponseActFuture<Self, ()>;
+
+    fn handle(
+        &mut self,
+        news: LinkNews<StatusMessage>,
+        context: &mut Self::Context,
+    ) -> Self::Result {
+        let link = news.link;
+        let is_for_pairing = match &news.what {
+            LinkEvent::Up(up) if up.hello.pairing && matches!(link, LinkId::Accepted(_)) => {
+                up.link
+                    .do_send(ChangeOwner(self.dependencies.pairing.clone().recipient()));
+                true
+            }
+            LinkEvent::Up(_) => false,
+            // The event was on its way when the link got its new owner.
+            _ => !self.links.contains_key(&link),
+        };
+        if is_for_pairing {
+            let passed_on = wrap_future(self.dependencies.pairing.send(news));
+            // If the actor is gone, the daemon ends anyway.
+            return Box::pin(passed_on.map(|_, _, _| ()));
+        }
+        let input = match news.what {
+            LinkEvent::Up(up) => {
+                self.links.insert(link, up.link);
+                Input::Up {
+                    link,
+                    key: up.peer,
+                    address: up.address,
+                    hello: up.hello,
+                    allowance: up.allowance,
+                }
+            }
+            LinkEvent::Message(message) => Input::Message { link, message },
+            LinkEvent::Suspected => Input::Silence {
+                link,
+                suspected: true,
+            },
+            LinkEvent::Recovered => Input::Silence {
+                link,
+                suspected: false,
+            },
+            LinkEvent::Ended(end) => {
+                self.links.remove(&link);
+                self.watching.forget(link);
+                Input::Ended { link, end }
+            }
+        };
+        self.input(input, context)
+            .unwrap_or_else(|| Box::pin(actix::fut::ready(())))
+    }
+}
+
+impl Handler<TrustOrder> for StatusHandler {
+    type Result = ();
+
+    fn handle(&mut self, order: TrustOrder, context: &mut Self::Context) {
+        self.input(Input::Order(order), context);
+    }
+}
+
+impl Handler<Input> for StatusHandler {
+    type Result = ();
+
+    fn handle(&mut self, input: Input, context: &mut Self::Context) {
+        self.input(input, context);
+    }
+}
+
+impl Handler<OwnActivity> for StatusHandler {
+    type Result = ();
+
+    fn handle(&mut self, OwnActivity(own): OwnActivity, _: &mut Self::Context) {
+        let outbox = self.watching.set_own(own);
+        self.send_watch(outbox);
+    }
+}
+
+impl Handler<GetActivities> for StatusHandler {
+    type Result = MessageResult<GetActivities>;
+
+    fn handle(&mut self, _: GetActivities, _: &mut Self::Context) -> Self::Result {
+        let (activities, outbox) = self.watching.look(unix_seconds(), self.core.responding());
+        self.send_watch(outbox);
+        MessageResult(activities)
+    }
+}
+
+impl Handler<GetPortView> for StatusHandler {
+    type Result = Option<PortView>;
+
+    fn handle(&mut self, _: GetPortView, _: &mut Self::Context) -> Self::Result {
+        Some(port_view("Status", self.listening.as_ref()?))
+    }
+}
+
+impl Handler<Stop> for StatusHandler {
+    type Result = ();
+
+    fn handle(&mut self, Stop { reason }: Stop, context: &mut Self::Context) {
+        self.listening = None;
+        for link in self.links.values() {
+            link.do_send(Close {
+                reason: reason.clone(),
+            });
+        }
+        context.stop();
+    }
+}

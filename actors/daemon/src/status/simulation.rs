@@ -12,8 +12,7 @@ use flotilla_net::trust::{DistrustReason, TrustInput, TrustOrder};
 use proptest::prelude::*;
 use serde_bytes::ByteBuf;
 
-use super::core::StatusCore;
-use super::effect::{Effect, Input, LinkReport};
+use super::core::{Effect, Input, LinkReport, StatusCore};
 
 const HOSTS: usize = 3;
 

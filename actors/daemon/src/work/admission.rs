@@ -1,10 +1,11 @@
 //! The checks before anything is done for a client: of its packet, and of each of its test cases.
 
 use std::path::{Component, Path};
-use std::sync::Arc;
+use std::sync::{Arc};
+use std::env::consts::{ARCH, OS};
 
-use flotilla_execution::environment::is_passed_on;
-use flotilla_messages::packet::{Engine, Native, SignedPacket, WorkPacket};
+use flotilla_execution::environment::{is_passed_on};
+use flotilla_messages::packet::{Engine, Native, SignedPacket, WorkPacket, PacketError};
 use flotilla_messages::untrusted::{NAME, SHORT, untrusted_text};
 use flotilla_messages::{Arg, Fingerprint, Part, ProcessSetup, Program, TestCase};
 use flotilla_store::engine::{Machine, runs_here};
@@ -22,27 +23,52 @@ pub struct AdmissionPolicy {
     pub host: Arc<Machine>,
 }
 
+/// Why a packet or a test case is refused. The text is sent to the client, whose own words are
+/// escaped in it.
+#[derive(Debug, thiserror::Error)]
+pub enum AdmissionError {
+    #[error(transparent)]
+    Packet(#[from] PacketError),
+    #[error("the work packet is signed by {0}, not by this link's key")]
+    OtherIssuer(Fingerprint),
+    #[error("the work packet is for {0}, not for this machine")]
+    OtherRecipient(Fingerprint),
+    #[error("the work packet is for another connection")]
+    OtherConnection,
+    #[error("the engine is for {} {}, this machine is {OS} {ARCH}", untrusted_text(.os, NAME), untrusted_text(.arch, NAME))]
+    OtherPlatform { os: String, arch: String },
+    /// The engine needs a library or a processor that this machine lacks.
+    #[error("{0}")]
+    Lacking(String),
+    #[error("{0}")]
+    Malformed(&'static str),
+    #[error("invalid directory '{}'", untrusted_text(.0, NAME))]
+    InvalidDirectory(String),
+    #[error("{0} '{path}' is outside the root", path = untrusted_text(.1, SHORT))]
+    Outside(&'static str, String),
+    #[error("{0} '{text}' is not below the root", text = untrusted_text(.1, SHORT))]
+    NotAPath(&'static str, String),
+    #[error("{0} is a file made for the test")]
+    MadeFile(&'static str),
+    #[error("the variable '{}' is reserved for this machine", untrusted_text(.0, NAME))]
+    ReservedVariable(String),
+}
+
 /// Opens a packet. Accepts it if it comes from this client, is for this machine and this link, and the machine can run
 /// its engine.
 ///
 /// # Errors
-/// The reason for the refusal, as text for users.
-pub fn admit(bytes: &[u8], policy: &AdmissionPolicy) -> Result<WorkPacket, String> {
-    let SignedPacket { issuer, content } =
-        SignedPacket::open(bytes).map_err(|error| error.to_string())?;
+/// The reason for the refusal.
+pub fn admit(bytes: &[u8], policy: &AdmissionPolicy) -> Result<WorkPacket, AdmissionError> {
+    let SignedPacket { issuer, content } = SignedPacket::open(bytes)?;
     if issuer != policy.client {
-        return Err(format!(
-            "the work packet is signed by {issuer}, not by this link's key"
-        ));
+        return Err(AdmissionError::OtherIssuer(issuer));
     }
     if content.recipient != policy.own {
-        return Err(format!(
-            "the work packet is for {}, not for this machine",
-            content.recipient
-        ));
+        return Err(AdmissionError::OtherRecipient(content.recipient));
     }
     if content.exporter != policy.exporter {
-        return Err("the work packet is for another connection".into());
+        return Err(AdmissionError::OtherConnection);
     }
     if let Engine::Native(native) = &content.engine {
         fits(native, &policy.host)?;
@@ -51,29 +77,23 @@ pub fn admit(bytes: &[u8], policy: &AdmissionPolicy) -> Result<WorkPacket, Strin
 }
 
 /// Checks whether programs can run here, as far as that is known before they have arrived.
-fn fits(native: &Native, host: &Machine) -> Result<(), String> {
-    let os = std::env::consts::OS;
-    let arch = std::env::consts::ARCH;
-    if native.os != os || !runs_here(&native.arch) {
-        let made = format!(
-            "{} {}",
-            untrusted_text(&native.os, NAME),
-            untrusted_text(&native.arch, NAME)
-        );
-        return Err(format!(
-            "the engine is for {made}, this machine is {os} {arch}"
-        ));
+fn fits(native: &Native, host: &Machine) -> Result<(), AdmissionError> {
+    if native.os != OS || !runs_here(&native.arch) {
+        return Err(AdmissionError::OtherPlatform {
+            os: native.os.clone(),
+            arch: native.arch.clone(),
+        });
     }
     if let Some(lack) = host.lacks(native) {
-        return Err(lack);
+        return Err(AdmissionError::Lacking(lack));
     }
     for probe in &native.probes {
         let Some(program) = probe.first() else {
-            return Err("an empty probe".into());
+            return Err(AdmissionError::Malformed("an empty probe"));
         };
         below("the probe", program)?;
         if probe.iter().any(|word| word.contains('\0')) {
-            return Err("a probe with a NUL".into());
+            return Err(AdmissionError::Malformed("a probe with a NUL"));
         }
     }
     for place in native
@@ -84,10 +104,7 @@ fn fits(native: &Native, host: &Machine) -> Result<(), String> {
         below("the directory", place)?;
         // Directories of libraries become a colon-separated list.
         if place.is_empty() || place.contains(':') {
-            return Err(format!(
-                "invalid directory '{}'",
-                untrusted_text(place, NAME)
-            ));
+            return Err(AdmissionError::InvalidDirectory(place.clone()));
         }
     }
     Ok(())
@@ -96,10 +113,12 @@ fn fits(native: &Native, host: &Machine) -> Result<(), String> {
 /// Checks that a test case names nothing outside the workspace. What its program does is not checked here.
 ///
 /// # Errors
-/// The reason for the refusal, as text for users.
-pub fn confined(case: &TestCase) -> Result<(), String> {
+/// The reason for the refusal.
+pub fn confined(case: &TestCase) -> Result<(), AdmissionError> {
     if !case.prefix.is_empty() {
-        return Err("a command prefix is only allowed on the client's machine".into());
+        return Err(AdmissionError::Malformed(
+            "a command prefix is only allowed on the client's machine",
+        ));
     }
     let setup = case.setup.as_deref();
     for program in [&case.program]
@@ -109,35 +128,26 @@ pub fn confined(case: &TestCase) -> Result<(), String> {
         match program {
             Program::Builtin => {}
             Program::Shell(Arg::Path(path)) => below("the program", path)?,
-            Program::Shell(_) => return Err("a program that is not below the root".into()),
-        }
-    }
-    let process = case.process.as_deref();
-    let input = process
-        .and_then(ProcessSetup::input)
-        .map(|arg| ("the input", arg));
-    let expected = case
-        .expected_file
-        .iter()
-        .map(|arg| ("the expected output", arg))
-        .chain(input);
-    let args = case
-        .all_args()
-        .chain(setup.iter().flat_map(|setup| &setup.args));
-    for (what, arg) in args.map(|arg| ("an argument", arg)).chain(expected) {
-        match arg {
-            Arg::Path(path) | Arg::Embedded { path, .. } => below(what, path)?,
-            Arg::Text(_) | Arg::Compiled | Arg::Harness if what == "an argument" => {}
-            Arg::Compiled | Arg::Harness => {
-                return Err(format!("{what} is a file made for the test"));
-            }
-            Arg::Text(text) => {
-                return Err(format!(
-                    "{what} '{}' is not below the root",
-                    untrusted_text(text, SHORT)
+            Program::Shell(_) => {
+                return Err(AdmissionError::Malformed(
+                    "a program that is not below the root",
                 ));
             }
         }
+    }
+    let setup_args = setup.iter().flat_map(|setup| &setup.args);
+    for arg in case.all_args().chain(setup_args) {
+        match arg {
+            Arg::Path(path) | Arg::Embedded { path, .. } => below("an argument", path)?,
+            Arg::Text(_) | Arg::Compiled | Arg::Harness => {}
+        }
+    }
+    if let Some(file) = &case.expected_file {
+        file_below("the expected output", file)?;
+    }
+    let process = case.process.as_deref();
+    if let Some(file) = process.and_then(ProcessSetup::input) {
+        file_below("the input", file)?;
     }
     for recipe in case.all_recipes() {
         for part in recipe.all_parts() {
@@ -162,24 +172,27 @@ pub fn confined(case: &TestCase) -> Result<(), String> {
         .chain(supplied)
         .chain(setup.iter().flat_map(|setup| setup.env.keys()));
     match variables.find(|name| !is_passed_on(name)) {
-        Some(name) => Err(format!(
-            "the variable '{}' is reserved for this machine",
-            untrusted_text(name, NAME)
-        )),
+        Some(name) => Err(AdmissionError::ReservedVariable(name.clone())),
         None => Ok(()),
     }
 }
 
+/// Checks a file that this machine opens itself, and which must therefore be one of the tree.
+fn file_below(what: &'static str, file: &Arg) -> Result<(), AdmissionError> {
+    match file {
+        Arg::Path(path) | Arg::Embedded { path, .. } => below(what, path),
+        Arg::Compiled | Arg::Harness => Err(AdmissionError::MadeFile(what)),
+        Arg::Text(text) => Err(AdmissionError::NotAPath(what, text.to_string())),
+    }
+}
+
 /// Checks that a path consists of names only, so that it stays below the root.
-fn below(what: &str, path: &str) -> Result<(), String> {
+fn below(what: &'static str, path: &str) -> Result<(), AdmissionError> {
     let names = |component| matches!(component, Component::Normal(_) | Component::CurDir);
     if Path::new(path).components().all(names) && !path.contains('\0') {
         Ok(())
     } else {
-        Err(format!(
-            "{what} '{}' is outside the root",
-            untrusted_text(path, SHORT)
-        ))
+        Err(AdmissionError::Outside(what, path.to_owned()))
     }
 }
 
@@ -228,6 +241,10 @@ pub(super) mod tests {
             ],
             ..TestCase::for_tests(name)
         }
+    }
+
+    fn admit(bytes: &[u8], policy: &AdmissionPolicy) -> Result<WorkPacket, String> {
+        super::admit(bytes, policy).map_err(|error| error.to_string())
     }
 
     fn refused(change: impl FnOnce(&mut WorkPacket)) -> String {
@@ -350,7 +367,7 @@ pub(super) mod tests {
 
     #[test]
     fn a_case_names_nothing_outside_the_root() {
-        assert_eq!(confined(&case("a")), Ok(()));
+        confined(&case("a")).unwrap();
         let bad = |change: fn(&mut TestCase)| {
             let mut case = case("a");
             change(&mut case);

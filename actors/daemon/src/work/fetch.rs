@@ -19,16 +19,16 @@ use actix::{
 };
 use flotilla_messages::Fingerprint;
 use flotilla_messages::inputs::{Digest, Pack};
-use flotilla_messages::port::work::WorkMessage;
+use flotilla_messages::port::work::{MAX_FETCHED, WorkMessage};
 use flotilla_messages::ticket::Ticket;
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_net::link::{Close, Link, LinkEvent, LinkId, LinkNews, SendMessage, WaitForCapacity};
 use flotilla_runtime::rate_limit::StrangerLog;
 use tokio::time::{Instant, timeout};
 
-use super::input_store::InputStore;
-use super::messages::FetchEnded;
-use super::store_requests::{Cut, CutOut, Fetched, GiveUp, PutFetched};
+use super::input_store::{Cut, Fetched, StoreError, StoreThread};
+use super::refuse;
+use super::session::Input;
 use crate::ports::Port;
 use crate::registry::GetWorkAddress;
 
@@ -76,19 +76,17 @@ fn may_dial(own: SocketAddr, address: SocketAddr) -> bool {
 
 /// The actor that fetches blobs from one peer.
 pub struct Fetcher {
-    job: LinkId,
-    client: Fingerprint,
-    wanted: BTreeSet<Digest>,
-    ticket: Ticket,
+    /// The blobs in it are those that have not arrived yet.
+    request: FetchRequest,
+    /// The number of blobs that the job still lacks, from any source.
     left: usize,
-    inputs: Addr<InputStore>,
-    ended: Recipient<FetchEnded>,
+    inputs: StoreThread,
+    ended: Recipient<Input>,
     link: Option<Addr<Link<WorkMessage>>>,
     failures: Rc<RefCell<StrangerLog<Fingerprint>>>,
     begun: Instant,
     /// Since when the next piece is awaited; `None` while one is being stored.
     awaited: Option<Instant>,
-    patience: Duration,
     is_over: bool,
 }
 
@@ -99,7 +97,7 @@ pub struct FetchRequest {
     /// The client whose job needs the blobs.
     pub client: Fingerprint,
     /// The digests of the blobs.
-    pub blobs: Vec<Digest>,
+    pub blobs: BTreeSet<Digest>,
     /// The peer that has the blobs.
     pub holder: Fingerprint,
     /// The client's permission.
@@ -119,17 +117,10 @@ impl Fetcher {
     pub fn start(
         request: FetchRequest,
         peers: &Peers,
-        inputs: Addr<InputStore>,
-        ended: Recipient<FetchEnded>,
+        inputs: StoreThread,
+        ended: Recipient<Input>,
     ) -> Addr<Self> {
-        let FetchRequest {
-            job,
-            client,
-            blobs,
-            holder,
-            ticket,
-            patience,
-        } = request;
+        let holder = request.holder;
         let Peers {
             port,
             registry,
@@ -151,10 +142,7 @@ impl Fetcher {
             );
             let now = Instant::now();
             Self {
-                job,
-                client,
-                wanted: blobs.into_iter().collect(),
-                ticket,
+                request,
                 left: usize::MAX,
                 inputs,
                 ended,
@@ -162,7 +150,6 @@ impl Fetcher {
                 failures,
                 begun: now,
                 awaited: Some(now),
-                patience,
                 is_over: false,
             }
         })
@@ -176,54 +163,53 @@ impl Fetcher {
         if let Some(link) = self.link.take() {
             link.do_send(Close { reason: why.into() });
         }
-        if self.wanted.is_empty() {
-            self.ended.do_send(FetchEnded {
+        if self.request.blobs.is_empty() {
+            self.ended.do_send(Input::Fetched {
                 left: self.left,
                 missing: Vec::new(),
             });
-            return context.stop();
+            context.stop();
+            return;
         }
         if let Some(left_out) = self
             .failures
             .borrow_mut()
-            .pass(Instant::now().into_std(), self.client)
+            .pass(Instant::now().into_std(), self.request.client)
         {
-            let count = self.wanted.len();
+            let count = self.request.blobs.len();
             log::info!(target: "work", "cannot fetch {count} blobs from another peer: {why}{left_out}");
         }
-        let missing: Vec<_> = self.wanted.iter().copied().collect();
-        let given_up = self.inputs.send(GiveUp {
-            job: self.job,
-            blobs: self.wanted.clone(),
-        });
+        let job = self.request.job;
+        let blobs = self.request.blobs.clone();
+        let given_up = self.inputs.ask(move |store| store.give_up(job, &blobs));
         context.spawn(wrap_future::<_, Self>(given_up).map(|left, this, context| {
-            // If the store's actor has died, the session ends by itself.
+            let missing: Vec<_> = this.request.blobs.iter().copied().collect();
+            // If the store has failed, the session ends by itself.
             let left = left.unwrap_or(missing.len());
-            this.ended.do_send(FetchEnded { left, missing });
+            this.ended.do_send(Input::Fetched { left, missing });
             context.stop();
         }));
     }
 
     fn put(&mut self, pack: Pack) -> ResponseActFuture<Self, ()> {
         self.awaited = None;
-        let put = self.inputs.send(PutFetched {
-            job: self.job,
-            pack,
-            only: self.wanted.clone(),
-        });
+        let job = self.request.job;
+        let only = self.request.blobs.clone();
+        let put = self
+            .inputs
+            .ask(move |store| store.put_fetched(job, &pack, &only));
         Box::pin(
             wrap_future::<_, Self>(put).map(|put, this, context| match put {
                 _ if this.is_over => {}
-                Ok(Ok(Fetched { left, whole })) => {
+                Ok(Fetched { left, whole }) => {
                     this.left = left;
                     this.awaited = Some(Instant::now());
-                    this.wanted.retain(|digest| !whole.contains(digest));
-                    if this.wanted.is_empty() {
+                    this.request.blobs.retain(|digest| !whole.contains(digest));
+                    if this.request.blobs.is_empty() {
                         this.end("done", context);
                     }
                 }
-                Ok(Err(error)) => this.end(&error.to_string(), context),
-                Err(_) => this.end("internal error", context),
+                Err(error) => this.end(&error.to_string(), context),
             }),
         )
     }
@@ -236,7 +222,7 @@ impl Actor for Fetcher {
         context.run_interval(CHECK_EVERY, |this, context| {
             let is_late = this
                 .awaited
-                .is_some_and(|since| since.elapsed() > this.patience);
+                .is_some_and(|since| since.elapsed() > this.request.patience);
             if is_late || this.begun.elapsed() > FETCH_TIMEOUT {
                 this.end("timed out", context);
             }
@@ -251,10 +237,10 @@ impl Handler<LinkNews<WorkMessage>> for Fetcher {
         match news.what {
             _ if self.is_over => {}
             LinkEvent::Up(up) => {
-                let blobs = self.wanted.iter().copied().collect();
+                let blobs = self.request.blobs.iter().copied().collect();
                 up.link.do_send(SendMessage(WorkMessage::Fetch {
                     blobs,
-                    ticket: self.ticket.clone(),
+                    ticket: self.request.ticket.clone(),
                 }));
             }
             // The link reads on when the pack is stored.
@@ -288,69 +274,157 @@ impl Handler<StopFetch> for Fetcher {
     }
 }
 
-/// Sends another peer the requested blobs of the job on this link. `held` counts this transfer until it is over.
+/// Why blobs were not sent to another peer. The text is sent there.
+#[derive(Debug, thiserror::Error)]
+enum ServeError {
+    #[error("blob {0} is not among the job's large files")]
+    Unknown(Digest),
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error("it is not reading")]
+    NotReading,
+    #[error("the link was closed")]
+    Closed,
+}
+
+/// Returns the blobs and the ticket if the first message of a link is a request for blobs that may
+/// be answered. The ticket has not been checked.
+pub fn as_request(message: &WorkMessage, is_trusted: bool) -> Option<(&[Digest], &Ticket)> {
+    match message {
+        WorkMessage::Fetch { blobs, ticket } if is_trusted && blobs.len() <= MAX_FETCHED => {
+            Some((blobs, ticket))
+        }
+        _ => None,
+    }
+}
+
+/// Sends another peer the requested blobs of the job on this link. `_held` counts this transfer until it is over.
 pub async fn serve(
     link: Addr<Link<WorkMessage>>,
-    inputs: Addr<InputStore>,
+    inputs: StoreThread,
     job: LinkId,
     blobs: Vec<Digest>,
-    held: Rc<()>,
+    _held: Rc<()>,
 ) {
-    let reason = match give(&link, &inputs, job, blobs).await {
-        Ok(()) => "done".to_owned(),
-        Err(reason) => {
-            link.do_send(SendMessage(WorkMessage::Refused {
-                reason: reason.clone(),
-            }));
-            reason
-        }
-    };
-    link.do_send(Close { reason });
-    drop(held);
+    match give(&link, &inputs, job, blobs).await {
+        Ok(()) => link.do_send(Close {
+            reason: "done".into(),
+        }),
+        Err(error) => refuse(&link, &error.to_string()),
+    }
 }
 
 async fn give(
     link: &Addr<Link<WorkMessage>>,
-    inputs: &Addr<InputStore>,
+    inputs: &StoreThread,
     job: LinkId,
     blobs: Vec<Digest>,
-) -> Result<(), String> {
-    let gone = "the link was closed".to_owned();
+) -> Result<(), ServeError> {
     for digest in blobs {
         let mut next = Some(0);
         while let Some(offset) = next {
-            let Cut { pack, next: after } = match inputs
-                .send(CutOut {
-                    job,
-                    digest,
-                    offset,
-                })
+            let cut = inputs
+                .ask(move |store| store.cut_out(job, digest, offset))
+                .await?;
+            let Cut { pack, next: after } = cut.ok_or(ServeError::Unknown(digest))?;
+            // If the link has ended instead, sending fails below.
+            if timeout(PIECE_TIMEOUT, link.send(WaitForCapacity(MAX_UNSENT)))
                 .await
+                .is_err()
             {
-                Ok(Ok(Some(cut))) => cut,
-                Ok(Ok(None)) => {
-                    return Err(format!("blob {digest} is not among the job's large files"));
-                }
-                Ok(Err(error)) => return Err(error.to_string()),
-                Err(_) => return Err("internal error".into()),
-            };
-            match timeout(PIECE_TIMEOUT, link.send(WaitForCapacity(MAX_UNSENT))).await {
-                Ok(Ok(_)) => {}
-                Ok(Err(_)) => return Err(gone),
-                Err(_) => return Err("it is not reading".into()),
+                return Err(ServeError::NotReading);
             }
             match link.send(SendMessage(WorkMessage::Pack(pack))).await {
                 Ok(Ok(())) => next = after,
-                _ => return Err(gone),
+                _ => return Err(ServeError::Closed),
             }
         }
     }
     Ok(())
 }
 
+/// The maximum number of fetches at a time.
+const MAX_AT_ONCE: u32 = 2;
+/// The maximum number of fetches of one job.
+const MAX_FETCHES: u32 = 32;
+/// After this many failed fetches, the client sends everything itself.
+const MAX_FAILURES: u32 = 3;
+
+/// The answer to an `Elsewhere`.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Referral {
+    /// Fetch the blobs.
+    Followed,
+    /// Request the blobs from the client again.
+    Declined,
+    /// The client breaks the protocol, in this way.
+    Refused(&'static str),
+}
+
+/// The blobs that one job was told to fetch from other peers.
+#[derive(Debug, Default)]
+pub struct Referrals {
+    /// The blobs that were requested in this round.
+    wanted: BTreeSet<Digest>,
+    /// The blobs for which the client has named a holder, in any round.
+    named: BTreeSet<Digest>,
+    begun: u32,
+    running: u32,
+    failed: u32,
+}
+
+impl Referrals {
+    /// A round begins in which these blobs are requested.
+    pub fn wanted(&mut self, blobs: &[Digest]) {
+        self.wanted = blobs.iter().copied().collect();
+    }
+
+    /// The client names a holder of these blobs.
+    pub fn refer(&mut self, blobs: &[Digest]) -> Referral {
+        if blobs.is_empty() || !blobs.iter().all(|blob| self.wanted.contains(blob)) {
+            return Referral::Refused("a source of blobs that were not requested");
+        }
+        if !blobs.iter().all(|blob| self.named.insert(*blob)) {
+            return Referral::Refused("a second source of one blob");
+        }
+        if self.running >= MAX_AT_ONCE || self.begun >= MAX_FETCHES || self.failed >= MAX_FAILURES {
+            return Referral::Declined;
+        }
+        self.begun += 1;
+        self.running += 1;
+        Referral::Followed
+    }
+
+    /// A fetch has ended, with all of its blobs or not.
+    pub fn ended(&mut self, complete: bool) {
+        self.running = self.running.saturating_sub(1);
+        self.failed += u32::from(!complete);
+    }
+
+    /// Whether any fetch is under way.
+    pub fn is_fetching(&self) -> bool {
+        self.running > 0
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_trusted_peer_may_fetch_and_only_so_many_blobs() {
+        let fetch = |count| WorkMessage::Fetch {
+            blobs: vec![Digest([1; 32]); count],
+            ticket: Ticket::default(),
+        };
+        assert_eq!(
+            as_request(&fetch(1), true),
+            Some((&[Digest([1; 32])][..], &Ticket::default()))
+        );
+        assert_eq!(as_request(&fetch(1), false), None);
+        assert_eq!(as_request(&fetch(MAX_FETCHED + 1), true), None);
+        assert_eq!(as_request(&WorkMessage::Done, true), None);
+    }
 
     #[test]
     fn a_daemon_that_other_machines_reach_never_dials_loopback() {
@@ -369,5 +443,34 @@ mod tests {
             assert!(may("127.0.0.1:9992", loopback), "{loopback}");
         }
         assert!(may("[::]:9992", "10.0.0.2:9992"));
+    }
+
+    #[test]
+    fn only_a_wanted_blob_has_a_source_and_only_one_in_all_rounds() {
+        let mut referrals = Referrals::default();
+        let blob = [Digest([1; 32])];
+        assert!(matches!(referrals.refer(&blob), Referral::Refused(_)));
+        referrals.wanted(&blob);
+        assert!(matches!(referrals.refer(&[]), Referral::Refused(_)));
+        assert_eq!(referrals.refer(&blob), Referral::Followed);
+        referrals.wanted(&blob);
+        assert!(matches!(referrals.refer(&blob), Referral::Refused(_)));
+    }
+
+    #[test]
+    fn many_blobs_do_not_make_many_dials() {
+        let blobs: Vec<_> = (0..200).map(|number| Digest([number; 32])).collect();
+        for (complete, most) in [(true, MAX_FETCHES), (false, MAX_FAILURES)] {
+            let mut referrals = Referrals::default();
+            let mut dials = 0;
+            referrals.wanted(&blobs);
+            for blob in blobs.chunks(1) {
+                if referrals.refer(blob) == Referral::Followed {
+                    dials += 1;
+                    referrals.ended(complete);
+                }
+            }
+            assert_eq!(dials, most);
+        }
     }
 }

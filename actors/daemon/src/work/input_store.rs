@@ -1,15 +1,17 @@
-//! The inputs of clients on this machine's disk. All blocking calls run on a separate thread.
+//! The inputs of clients on this machine's disk: the blob store, and a workspace for each job.
+//!
+//! All of it blocks, so it runs on a thread of its own. A job is named by the link of its client.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use actix::{Actor, Handler, SyncContext};
+use actix::{Actor, Addr, Handler, Message, MessageResult, SyncArbiter, SyncContext};
 use flotilla_messages::Fingerprint;
 use flotilla_messages::inputs::{
-    Digest, MAX_DIRECTORY_SIZE, Pack, PackPart, Packer, Survey as Tree, TreeLimits, Unpacked,
-    survey,
+    Digest, MAX_DIRECTORY_SIZE, Pack, PackError, PackPart, Packer, Survey as Tree, SurveyError,
+    TreeLimits, Unpacked, survey,
 };
 use flotilla_messages::port::activity::StoreSize;
 use flotilla_messages::port::work::LARGE_BLOB;
@@ -20,11 +22,6 @@ use flotilla_store::blobs::{BlobError, BlobStore, Owner, Piece, PinId};
 use flotilla_store::cleaning::Retention;
 use flotilla_store::workspace::{Laying, Workspace, WorkspaceError};
 use walkdir::WalkDir;
-
-use super::store_requests::{
-    CleanUp, Cut, CutOut, Fetched, GiveUp, Lack, Laid, LayOut, Put, PutFetched, SaveWorkspace,
-    StopInputStore, StoreError, StoredPack, SurveyInputs,
-};
 
 /// Where inputs are stored, and the limits of the store.
 #[derive(Clone, Debug)]
@@ -41,6 +38,153 @@ pub struct StorePaths {
     pub user: Option<u32>,
 }
 
+/// The reason why a job's inputs cannot be provided. Its text reads well after "cannot work for you: ".
+#[derive(Debug, thiserror::Error)]
+pub enum StoreError {
+    /// A system call failed.
+    #[error("cannot {doing} {}: {source}", path.display())]
+    Io {
+        /// The operation that was tried.
+        doing: &'static str,
+        /// The directory that it was tried on.
+        path: PathBuf,
+        /// The error of the system.
+        source: io::Error,
+    },
+    /// The blob store failed, or rejected a blob.
+    #[error(transparent)]
+    Blob(#[from] BlobError),
+    /// The workspace cannot be made to match the tree.
+    #[error(transparent)]
+    Workspace(#[from] WorkspaceError),
+    /// The tree is malformed, or exceeds its limits.
+    #[error(transparent)]
+    Tree(#[from] SurveyError),
+    /// The received bytes are not a valid pack.
+    #[error(transparent)]
+    Pack(#[from] PackError),
+    /// A blob arrived that was not requested.
+    #[error("received blob {0}, which was not requested")]
+    Unasked(Digest),
+    /// The size of a blob does not fit its use in the tree.
+    #[error("received blob {digest} with {total} bytes, expected {expected}")]
+    Total {
+        /// The digest of the blob.
+        digest: Digest,
+        /// The size that the sender states, in bytes.
+        total: u64,
+        /// The size or the kind that the tree requires.
+        expected: String,
+    },
+    /// The disk is too small for a workspace that needs this many more bytes.
+    #[error("not enough disk space for {} MiB of inputs (work.min-free-disk)", .0.div_ceil(1 << 20))]
+    TooLarge(u64),
+    /// The store is full while other jobs use it. The client may try again.
+    #[error("the inputs of other runs fill its store (work.store-limit)")]
+    Crowded,
+    /// There is no such job.
+    #[error("internal error: no job")]
+    NoJob,
+    /// The store's thread has died.
+    #[error("internal error: the input store has stopped")]
+    Stopped,
+}
+
+/// What a job lacks.
+#[derive(Debug)]
+pub enum Lack {
+    /// These blobs, as far as its tree is known.
+    Blobs(Vec<Digest>),
+    /// Everything: the store is empty.
+    All,
+}
+
+/// The result of [`InputStore::put`].
+#[derive(Debug)]
+pub struct StoredPack {
+    /// The number of blobs still to come, including `large`.
+    pub left: usize,
+    /// After the last directory of a client that sends all: the large files, which must be requested.
+    pub large: Vec<Digest>,
+}
+
+/// The result of [`InputStore::put_fetched`].
+#[derive(Debug)]
+pub struct Fetched {
+    /// The number of blobs still to come, of all that the job wants.
+    pub left: usize,
+    /// The blobs of the pack that are now complete.
+    pub whole: Vec<Digest>,
+}
+
+/// A piece of a blob.
+#[derive(Debug)]
+pub struct Cut {
+    /// A pack with this piece only.
+    pub pack: Pack,
+    /// Where the next piece begins, in bytes; `None` after the last one.
+    pub next: Option<u64>,
+}
+
+/// The directories of a job.
+#[derive(Clone, Debug)]
+pub struct Place {
+    /// The root of the tree.
+    pub root: PathBuf,
+    /// The directory for temporary files.
+    pub tmp: PathBuf,
+}
+
+/// The thread of an [`InputStore`]. It does its tasks in the order in which they are given.
+#[derive(Clone)]
+pub struct StoreThread(Addr<InputStore>);
+
+impl StoreThread {
+    /// Starts the thread. Nothing is opened before the first use.
+    pub fn start(paths: StorePaths) -> Self {
+        Self(SyncArbiter::start(1, move || InputStore {
+            paths: paths.clone(),
+            store: None,
+            jobs: BTreeMap::new(),
+            begun: 0,
+        }))
+    }
+
+    /// Queues a task for which nobody waits.
+    pub fn order(&self, task: impl FnOnce(&mut InputStore) + Send + 'static) {
+        self.0.do_send(Task(Box::new(task)));
+    }
+
+    /// Queues a task at once, and returns its result. The task is skipped if the future is dropped
+    /// before its turn.
+    pub fn ask<T, F>(&self, task: F) -> impl Future<Output = Result<T, StoreError>> + use<T, F>
+    where
+        T: Send + 'static,
+        F: FnOnce(&mut InputStore) -> Result<T, StoreError> + Send + 'static,
+    {
+        let request = self.0.send(Task(Box::new(task)));
+        async { request.await.unwrap_or(Err(StoreError::Stopped)) }
+    }
+}
+
+struct Task<T>(Box<dyn FnOnce(&mut InputStore) -> T + Send>);
+
+impl<T: 'static> Message for Task<T> {
+    type Result = T;
+}
+
+impl Actor for InputStore {
+    type Context = SyncContext<Self>;
+}
+
+impl<T: 'static> Handler<Task<T>> for InputStore {
+    type Result = MessageResult<Task<T>>;
+
+    fn handle(&mut self, Task(task): Task<T>, _: &mut Self::Context) -> Self::Result {
+        MessageResult(task(self))
+    }
+}
+
 /// The blob store, and the workspaces of the current jobs.
 pub struct InputStore {
     paths: StorePaths,
@@ -53,7 +197,7 @@ pub struct InputStore {
 struct StoreJob {
     owner: Owner,
     client: Fingerprint,
-    /// The name of its workspace.
+    /// The name of the job's workspace.
     name: String,
     pin: Option<PinId>,
     /// The files of the tree, once all directories are known.
@@ -80,16 +224,6 @@ impl StoreJob {
 }
 
 impl InputStore {
-    /// Creates the actor's state. Nothing is opened before the first use.
-    pub fn new(paths: StorePaths) -> Self {
-        Self {
-            paths,
-            store: None,
-            jobs: BTreeMap::new(),
-            begun: 0,
-        }
-    }
-
     /// Returns the blob store. The first call opens it, and removes temporary files that an earlier process left behind.
     fn store(&mut self) -> Result<&mut BlobStore, StoreError> {
         if self.store.is_none() {
@@ -101,7 +235,7 @@ impl InputStore {
     }
 
     /// Returns the size of the blob store, without opening it: its index takes memory.
-    pub(super) fn size(&self) -> StoreSize {
+    pub fn size(&self) -> StoreSize {
         let on_disk = || {
             let entries = WalkDir::new(&self.paths.blobs)
                 .into_iter()
@@ -120,64 +254,82 @@ impl InputStore {
         }
     }
 
-    /// Whether the store has no blob, and no job that will add any.
-    fn is_empty(&mut self) -> Result<bool, StoreError> {
-        Ok(self.jobs.is_empty() && self.store()?.usage().used == 0)
+    /// Returns a job, together with all that is needed to work on it.
+    fn job(
+        &mut self,
+        id: LinkId,
+    ) -> Result<(&mut StoreJob, &mut BlobStore, &StorePaths), StoreError> {
+        let job = self.jobs.get_mut(&id).ok_or(StoreError::NoJob)?;
+        let store = self.store.as_mut().ok_or(StoreError::NoJob)?;
+        Ok((job, store, &self.paths))
     }
 
-    /// Whether a job has the workspace with this name.
-    fn is_in_use(&self, name: &str) -> bool {
-        self.jobs.values().any(|job| job.name == name)
-    }
-
-    /// Returns the blobs that the job lacks next, without the small files of a client that sends all.
-    fn survey(
+    /// Returns what is missing of this client's tree. Begins the job if it has not begun. The answer
+    /// can be [`Lack::All`] only if the client `offers_all`.
+    pub fn survey(
         &mut self,
         id: LinkId,
         client: Fingerprint,
         root: Digest,
-    ) -> Result<Vec<Digest>, StoreError> {
-        self.store()?;
+        offers_all: bool,
+    ) -> Result<Lack, StoreError> {
+        let is_empty = self.store()?.usage().used == 0 && self.jobs.is_empty();
         if !self.jobs.contains_key(&id) {
-            self.begun += 1;
-            let owner = Owner(self.begun);
-            // Tests write to their workspace, so runs of one key at the same time have KEY, KEY.2 and so on.
-            let mut names = [client.to_string()]
-                .into_iter()
-                .chain((2..).map(|n| format!("{client}.{n}")));
-            let name = names
-                .find(|name| !self.is_in_use(name))
-                .ok_or(StoreError::NoJob)?;
-            let files = BTreeSet::new();
-            let wanted = HashMap::new();
-            let workspace = None;
-            let laying = None;
-            self.jobs.insert(
-                id,
-                StoreJob {
-                    owner,
-                    client,
-                    name,
-                    pin: None,
-                    files,
-                    wanted,
-                    pushed: None,
-                    root,
-                    workspace,
-                    laying,
-                    laid: None,
-                    tmp: None,
-                },
-            );
+            self.begin_job(id, client, root);
         }
-        let job = self.jobs.get_mut(&id).ok_or(StoreError::NoJob)?;
-        let store = self.store.as_mut().ok_or(StoreError::NoJob)?;
+        let missing = self.find_missing(id)?;
+        if offers_all && is_empty {
+            log::debug!("the store is empty, so {client} sends its whole tree");
+            let (job, ..) = self.job(id)?;
+            job.pushed = Some(HashSet::new());
+            return Ok(Lack::All);
+        }
+        log::debug!("{} blobs of {client} are missing", missing.len());
+        Ok(Lack::Blobs(missing))
+    }
+
+    fn begin_job(&mut self, id: LinkId, client: Fingerprint, root: Digest) {
+        // Tests write to their workspace, so runs of one key at the same time have KEY, KEY.2 and so on.
+        let mut name = client.to_string();
+        let mut number = 1;
+        while self.jobs.values().any(|job| job.name == name) {
+            number += 1;
+            name = format!("{client}.{number}");
+        }
+        self.begun += 1;
+        let job = StoreJob {
+            owner: Owner(self.begun),
+            client,
+            name,
+            pin: None,
+            files: BTreeSet::new(),
+            wanted: HashMap::new(),
+            pushed: None,
+            root,
+            workspace: None,
+            laying: None,
+            laid: None,
+            tmp: None,
+        };
+        self.jobs.insert(id, job);
+    }
+
+    /// Returns the blobs that must be requested next, and notes all that the job now waits for.
+    ///
+    /// A directory's blob names its entries, so the tree becomes known level by level, and this is
+    /// called once for each level. Each call walks the known part again from the root. The call that
+    /// finds no directory missing begins the workspace and returns the missing files.
+    fn find_missing(&mut self, id: LinkId) -> Result<Vec<Digest>, StoreError> {
+        let (job, store, paths) = self.job(id)?;
         if let Some(laying) = &job.laying {
             // All directories were present in an earlier survey, and are pinned.
             let files = store.missing(laying.tree().files.keys().copied());
             job.wanted = files_wanted(&files, laying.tree());
             return Ok(files);
         }
+
+        // A client that sends all cannot know what other jobs have stored meanwhile. A directory counts
+        // as missing until this client has sent it, or it would arrive unrequested and be refused.
         let is_to_come = |digest: &Digest| {
             job.pushed
                 .as_ref()
@@ -190,24 +342,22 @@ impl InputStore {
                 store.read(digest).map_err(StoreError::from)
             }
         };
-        let found = survey(root, &TreeLimits::default(), read)?;
-        let directories = found
-            .directories
-            .iter()
-            .map(|place| place.digest)
-            .chain(found.missing.iter().copied());
+        let found = survey(job.root, &TreeLimits::default(), read)?;
+
+        // The new pin is set before the old one goes, so that no blob of the job is unpinned in between.
+        let mut pinned: BTreeSet<_> = found.directories.iter().map(|place| place.digest).collect();
+        pinned.extend(&found.missing);
         // Files that will be pushed need no pin before they can arrive.
-        let files = found
-            .files
-            .keys()
-            .copied()
-            .filter(|_| job.pushed.is_none() || found.missing.is_empty());
-        let pin = store.pin(directories.chain(files).collect::<BTreeSet<_>>());
+        if job.pushed.is_none() || found.missing.is_empty() {
+            pinned.extend(found.files.keys());
+        }
+        let pin = store.pin(pinned);
         if let Some(before) = job.pin.replace(pin) {
             store.unpin(before);
         }
-        self.paths.retention.keep_free(&self.paths.work, store);
-        // Requests directories first and alone. Files can be laid out as they arrive only once the whole tree is known,
+        paths.retention.keep_free(&paths.work, store);
+
+        // Directories are requested first and alone. Files can be laid out as they arrive only once the whole tree is known,
         // which soon makes up for one round trip per level.
         if !found.missing.is_empty() {
             job.wanted = found.missing.iter().map(|digest| (*digest, None)).collect();
@@ -216,7 +366,8 @@ impl InputStore {
         let mut files = store.missing(found.files.keys().copied());
         job.wanted = files_wanted(&files, &found);
         if let Some(arrived) = job.pushed.take() {
-            // Small files come whether they are missing or not.
+            // A client that sends all sends the small files unasked, whether they are missing or not.
+            // Only the large ones are requested, because another peer may have them.
             let is_large = |size: &Option<u64>| size.is_some_and(|size| size >= LARGE_BLOB);
             job.wanted.retain(|_, size| is_large(size));
             files.retain(|digest| job.wanted.contains_key(digest));
@@ -228,54 +379,48 @@ impl InputStore {
                 .extend(small.map(|(digest, size)| (*digest, Some(*size))));
         }
         job.files = found.files.keys().copied().collect();
+
         let workspace = match &mut job.workspace {
             Some(workspace) => workspace,
-            none => none.insert(
-                Workspace::open(work(&self.paths)?.join(&job.name))?.owned_by(self.paths.user),
-            ),
+            none => {
+                none.insert(Workspace::open(work(paths)?.join(&job.name))?.owned_by(paths.user))
+            }
         };
         let bytes = job.laying.insert(workspace.begin(found)?).bytes_left();
-        let StorePaths {
-            retention, work, ..
-        } = &self.paths;
-        if !retention.could_hold(work, store, bytes) {
+        if !paths.retention.could_hold(&paths.work, store, bytes) {
             return Err(StoreError::TooLarge(bytes));
         }
-        retention.make_room(
-            work,
-            store,
-            self.jobs.values().map(StoreJob::bytes_to_come).sum(),
-        );
+        // The other jobs will need room, too.
+        let to_come = self.jobs.values().map(StoreJob::bytes_to_come).sum();
+        let (_, store, paths) = self.job(id)?;
+        paths.retention.make_room(&paths.work, store, to_come);
         Ok(files)
     }
 
-    fn put(
+    /// Stores a pack whose blobs are all wanted by the job.
+    pub fn put(
         &mut self,
         id: LinkId,
         pack: &Pack,
         unpacked: &Unpacked,
     ) -> Result<StoredPack, StoreError> {
         self.store_and_lay_out(id, pack, unpacked)?;
-        let job = self.job(id)?;
-        let client = job.client;
-        let root = job.root;
-        let has_level = job.pushed.is_some() && job.wanted.is_empty();
-        let missing = if has_level {
-            self.survey(id, client, root)?
-        } else {
-            Vec::new()
-        };
-        let job = self.job(id)?;
-        // Otherwise, what is missing is the next level of directories, which is on its way already.
-        let has_tree = has_level && job.pushed.is_none();
+        let (job, ..) = self.job(id)?;
+        // A client that sends all does not wait for requests, so the next level of the tree must be
+        // known before its next pack is checked.
+        let mut large = Vec::new();
+        if job.pushed.is_some() && job.wanted.is_empty() {
+            large = self.find_missing(id)?;
+        }
+        let (job, ..) = self.job(id)?;
+        if job.pushed.is_some() {
+            // What is missing is the next level of directories, which is on its way already.
+            large.clear();
+        }
         Ok(StoredPack {
             left: job.wanted.len(),
-            large: if has_tree { missing } else { Vec::new() },
+            large,
         })
-    }
-
-    fn job(&mut self, id: LinkId) -> Result<&mut StoreJob, StoreError> {
-        self.jobs.get_mut(&id).ok_or(StoreError::NoJob)
     }
 
     fn store_and_lay_out(
@@ -285,9 +430,8 @@ impl InputStore {
         unpacked: &Unpacked,
     ) -> Result<(), StoreError> {
         let is_shared = self.jobs.len() > 1;
-        let job = self.jobs.get_mut(&id).ok_or(StoreError::NoJob)?;
-        let store = self.store.as_mut().ok_or(StoreError::NoJob)?;
-        asked_for(unpacked, &job.wanted)?;
+        let (job, store, _) = self.job(id)?;
+        check_wanted(unpacked, &job.wanted)?;
         let owner = job.owner;
         let keep = || {
             store
@@ -309,16 +453,19 @@ impl InputStore {
         laid?;
         for part in unpacked.parts().filter(PackPart::is_last) {
             job.wanted.remove(&part.digest);
-            job.pushed
-                .iter_mut()
-                .for_each(|pushed| _ = pushed.insert(part.digest));
+            if let Some(pushed) = &mut job.pushed {
+                pushed.insert(part.digest);
+            }
         }
         Ok(())
     }
 
-    fn put_fetched(
+    /// Stores a pack from another peer, provided that it contains `only` these blobs.
+    pub fn put_fetched(
         &mut self,
-        PutFetched { job, pack, only }: &PutFetched,
+        id: LinkId,
+        pack: &Pack,
+        only: &BTreeSet<Digest>,
     ) -> Result<Fetched, StoreError> {
         // The other peer may send only blobs that were requested from it, even if the job wants others too.
         let unpacked = pack.unpack()?;
@@ -328,48 +475,45 @@ impl InputStore {
         let last = unpacked.parts().filter(PackPart::is_last);
         let whole = last.map(|part| part.digest).collect();
         Ok(Fetched {
-            left: self.put(*job, pack, &unpacked)?.left,
+            left: self.put(id, pack, &unpacked)?.left,
             whole,
         })
     }
 
-    fn give_up(&mut self, GiveUp { job, blobs }: &GiveUp) -> usize {
-        let Some(job) = self.jobs.get(job) else {
-            return 0;
-        };
-        if let Some(store) = &mut self.store {
-            blobs
-                .iter()
-                .for_each(|digest| store.abandon_blob(job.owner, *digest));
+    /// Discards the parts of these blobs that have arrived. Returns the number of blobs still to come.
+    pub fn give_up(&mut self, id: LinkId, blobs: &BTreeSet<Digest>) -> Result<usize, StoreError> {
+        let (job, store, _) = self.job(id)?;
+        for digest in blobs {
+            store.abandon_blob(job.owner, *digest);
         }
-        job.wanted.len()
+        Ok(job.wanted.len())
     }
 
-    fn cut_out(
+    /// Reads the piece of a large blob at this offset, to be sent to another peer. Returns `None` unless
+    /// the blob is in the store and is a file of this job.
+    pub fn cut_out(
         &mut self,
-        CutOut {
-            job,
-            digest,
-            offset,
-        }: &CutOut,
+        id: LinkId,
+        digest: Digest,
+        offset: u64,
     ) -> Result<Option<Cut>, StoreError> {
         if !self
             .jobs
-            .get(job)
-            .is_some_and(|job| job.files.contains(digest))
+            .get(&id)
+            .is_some_and(|job| job.files.contains(&digest))
         {
             return Ok(None);
         }
         let mut packer = Packer::new()?;
         let room = packer.room().unwrap_or(0);
-        let Some(Piece { bytes, total }) = self.store()?.piece(digest, *offset, room)? else {
+        let Some(Piece { bytes, total }) = self.store()?.piece(&digest, offset, room)? else {
             return Ok(None);
         };
         let end = offset + bytes.len() as u64;
         packer.add(PackPart {
-            digest: *digest,
+            digest,
             total,
-            offset: *offset,
+            offset,
             bytes: &bytes,
         })?;
         Ok(Some(Cut {
@@ -378,11 +522,12 @@ impl InputStore {
         }))
     }
 
-    fn lay_out(&mut self, id: LinkId, name: &str) -> Result<Laid, StoreError> {
-        let tmp = work(&self.paths)?.join("tmp").join(name);
-        create_private_dirs(&tmp).map_err(not_created(&tmp))?;
-        let job = self.jobs.get_mut(&id).ok_or(StoreError::NoJob)?;
-        let store = self.store.as_mut().ok_or(StoreError::NoJob)?;
+    /// Makes the job's workspace match its tree, and creates an empty directory with this name for its
+    /// temporary files. Returns `None` if blobs have disappeared from the store, or are damaged.
+    pub fn lay_out(&mut self, id: LinkId, name: &str) -> Result<Option<Place>, StoreError> {
+        let (job, store, paths) = self.job(id)?;
+        let tmp = work(paths)?.join("tmp").join(name);
+        make_directory(&tmp).map_err(not_created(&tmp))?;
         // An earlier layout that found damaged blobs has left its directory.
         if let Some(earlier) = job.tmp.replace(tmp.clone()) {
             remove(&earlier);
@@ -390,10 +535,10 @@ impl InputStore {
         let (Some(workspace), Some(laying)) = (&mut job.workspace, job.laying.take()) else {
             return Err(StoreError::NoJob);
         };
-        if let Some(user) = self.paths.user {
-            admit(user, workspace.root(), &tmp).map_err(|source| StoreError::Io {
+        if let Some(user) = paths.user {
+            open_to_tests(user, workspace.root(), &tmp).map_err(|source| StoreError::Io {
                 doing: "open to tests",
-                path: self.paths.work.clone(),
+                path: paths.work.clone(),
                 source,
             })?;
         }
@@ -401,16 +546,26 @@ impl InputStore {
         match workspace.finish(laying, store) {
             Ok(updated) => {
                 log::debug!(target: "work", "the workspace of {}: {updated:?}", job.client);
-                Ok(Laid::Out {
+                Ok(Some(Place {
                     root: workspace.root().to_owned(),
                     tmp,
-                })
+                }))
             }
             Err(WorkspaceError::Missing(missing)) => {
                 log::debug!(target: "work", "{} blobs of {} are missing", missing.len(), job.client);
-                Ok(Laid::Lacking)
+                Ok(None)
             }
             Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Saves the state of a job's workspace, which its first test need not wait for.
+    pub fn save_workspace(&mut self, id: LinkId) {
+        if let Some(job) = self.jobs.get_mut(&id)
+            && let Some(workspace) = &mut job.workspace
+            && let Err(error) = workspace.save()
+        {
+            log::warn!(target: "work", "{error}");
         }
     }
 
@@ -422,20 +577,30 @@ impl InputStore {
     }
 
     /// Sweeps even if no job has opened the store. It is closed again then, since its ledger takes memory.
-    pub(super) fn sweep_all(&mut self) {
+    pub fn sweep_all(&mut self) {
         let opens = self.store.is_none() && self.paths.blobs.exists();
         if opens && let Err(error) = self.store() {
             log::warn!(target: "work", "{error}");
         }
         self.sweep();
-        self.store.take_if(|_| opens);
+        if opens {
+            self.store = None;
+        }
     }
 
-    fn clear(&mut self) {
+    /// Ends the job on this link. None of its processes may still be running.
+    pub fn clean_up(&mut self, id: LinkId) {
+        self.end_job(id);
+        self.sweep();
+    }
+
+    /// Ends all jobs and closes the store, which saves when blobs were last used.
+    pub fn close(&mut self) {
         while let Some(&id) = self.jobs.keys().next() {
             self.end_job(id);
         }
         self.sweep();
+        self.store = None;
     }
 
     fn end_job(&mut self, id: LinkId) {
@@ -482,7 +647,10 @@ fn files_wanted(files: &[Digest], tree: &Tree) -> HashMap<Digest, Option<u64>> {
 }
 
 /// Checks that each part belongs to a wanted blob and that the blob has the expected size.
-fn asked_for(unpacked: &Unpacked, wanted: &HashMap<Digest, Option<u64>>) -> Result<(), StoreError> {
+fn check_wanted(
+    unpacked: &Unpacked,
+    wanted: &HashMap<Digest, Option<u64>>,
+) -> Result<(), StoreError> {
     for part in unpacked.parts() {
         let digest = part.digest;
         let total = part.total;
@@ -511,7 +679,7 @@ fn not_created(path: &Path) -> impl FnOnce(io::Error) -> StoreError {
 
 /// Gives the temporary directory to the user of the tests, and lets that user pass through the directories above it and
 /// above the root: without a mount namespace, there is no other way in.
-fn admit(user: u32, root: &Path, tmp: &Path) -> io::Result<()> {
+fn open_to_tests(user: u32, root: &Path, tmp: &Path) -> io::Result<()> {
     chown(tmp, Some(user), Some(user))?;
     tmp.ancestors()
         .skip(1)
@@ -526,104 +694,5 @@ fn admit(user: u32, root: &Path, tmp: &Path) -> io::Result<()> {
 fn remove(dir: &Path) {
     if let Err(error) = remove_tree(dir) {
         log::warn!(target: "work", "cannot remove {}: {error}", dir.display());
-    }
-}
-
-impl Actor for InputStore {
-    type Context = SyncContext<Self>;
-}
-
-impl Handler<SurveyInputs> for InputStore {
-    type Result = Result<Lack, StoreError>;
-
-    fn handle(&mut self, asked: SurveyInputs, _: &mut Self::Context) -> Self::Result {
-        let wants_all = asked.offers_all && self.is_empty()?;
-        let missing = self.survey(asked.job, asked.client, asked.root)?;
-        let Some(job) = self.jobs.get_mut(&asked.job).filter(|_| wants_all) else {
-            return Ok(Lack::Blobs(missing));
-        };
-        job.pushed = Some(HashSet::new());
-        Ok(Lack::All)
-    }
-}
-
-impl Handler<Put> for InputStore {
-    type Result = Result<StoredPack, StoreError>;
-
-    fn handle(
-        &mut self,
-        Put {
-            job,
-            pack,
-            unpacked,
-        }: Put,
-        _: &mut Self::Context,
-    ) -> Self::Result {
-        self.put(job, &pack, &unpacked)
-    }
-}
-
-impl Handler<PutFetched> for InputStore {
-    type Result = Result<Fetched, StoreError>;
-
-    fn handle(&mut self, put: PutFetched, _: &mut Self::Context) -> Self::Result {
-        self.put_fetched(&put)
-    }
-}
-
-impl Handler<GiveUp> for InputStore {
-    type Result = usize;
-
-    fn handle(&mut self, given_up: GiveUp, _: &mut Self::Context) -> Self::Result {
-        self.give_up(&given_up)
-    }
-}
-
-impl Handler<CutOut> for InputStore {
-    type Result = Result<Option<Cut>, StoreError>;
-
-    fn handle(&mut self, cut: CutOut, _: &mut Self::Context) -> Self::Result {
-        self.cut_out(&cut)
-    }
-}
-
-impl Handler<LayOut> for InputStore {
-    type Result = Result<Laid, StoreError>;
-
-    fn handle(&mut self, LayOut { job, tmp }: LayOut, _: &mut Self::Context) -> Self::Result {
-        self.lay_out(job, &tmp)
-    }
-}
-
-impl Handler<SaveWorkspace> for InputStore {
-    type Result = ();
-
-    fn handle(&mut self, SaveWorkspace(id): SaveWorkspace, _: &mut Self::Context) {
-        if let Some(Err(error)) = self
-            .job(id)
-            .ok()
-            .and_then(|job| job.workspace.as_mut())
-            .map(Workspace::save)
-        {
-            log::warn!(target: "work", "{error}");
-        }
-    }
-}
-
-impl Handler<CleanUp> for InputStore {
-    type Result = ();
-
-    fn handle(&mut self, CleanUp(job): CleanUp, _: &mut Self::Context) {
-        self.end_job(job);
-        self.sweep();
-    }
-}
-
-impl Handler<StopInputStore> for InputStore {
-    type Result = ();
-
-    fn handle(&mut self, _: StopInputStore, _: &mut Self::Context) {
-        self.clear();
-        self.store = None;
     }
 }

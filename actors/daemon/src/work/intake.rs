@@ -11,8 +11,7 @@ use flotilla_messages::inputs::Pack;
 use flotilla_net::link::LinkId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
-use super::input_store::InputStore;
-use super::store_requests::{Put, StoreError, StoredPack};
+use super::input_store::{StoreError, StoreThread, StoredPack};
 
 /// The compressed bytes that may wait, for each client.
 const ROOM: usize = 6 << 20;
@@ -60,7 +59,7 @@ impl WaitingPacks {
     pub async fn store(
         mut self,
         job: LinkId,
-        inputs: Addr<InputStore>,
+        inputs: StoreThread,
         tell: impl Fn(Result<StoredPack, StoreError>),
     ) {
         let (unpacked, mut ready) = mpsc::channel(UNPACKED_AHEAD);
@@ -73,22 +72,16 @@ impl WaitingPacks {
                     return;
                 };
                 let earlier = spare.borrow_mut().pop();
-                let unpack = move || {
-                    pack.unpack_over(earlier).map(|parts| Put {
-                        job,
-                        pack,
-                        unpacked: Arc::new(parts),
-                    })
-                };
+                let unpack = move || pack.unpack_over(earlier).map(|parts| (pack, parts));
                 place.send(tokio::task::spawn_blocking(unpack));
             }
         };
-        let store = async |put: Put| {
-            let parts = Arc::clone(&put.unpacked);
-            let stored = inputs.send(put).await.map_err(|_| StoreError::Stopped)??;
+        let store = async |(pack, parts)| {
+            let put = inputs.ask(move |store| Ok((store.put(job, &pack, &parts)?, parts)));
+            let (stored, parts) = put.await?;
             match stored.left {
                 0 => spare.borrow_mut().clear(),
-                _ => spare.borrow_mut().extend(Arc::into_inner(parts)),
+                _ => spare.borrow_mut().push(parts),
             }
             Ok(stored)
         };

@@ -1,39 +1,630 @@
-//! The job process that runs the tests of one client.
+//! The job of one client: the actor around its [`Session`], which lays out the workspace, starts the
+//! confined job process, and cleans up after both.
 
+use std::collections::BTreeMap;
+use std::error::Error;
 use std::ffi::OsString;
+use std::io;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::time::Instant;
 
+use actix::fut::{ready, wrap_future};
+use actix::{
+    Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message,
+    MessageResult, Recipient, ResponseActFuture, SpawnHandle,
+};
 use flotilla_execution::environment::guest_environment;
+use flotilla_execution::executor::{
+    ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, LeaseResult,
+};
 use flotilla_execution::pool::ClientPaths;
+use flotilla_messages::inputs::Pack;
 use flotilla_messages::packet::{Engine, WorkPacket};
-use flotilla_messages::untrusted::{SHORT, untrusted_text};
+use flotilla_messages::port::activity::{JobActivity, Subject};
+use flotilla_messages::port::work::WorkMessage;
+use flotilla_messages::untrusted::{LONG, SHORT, untrusted_text};
+use flotilla_messages::{Exit, Extent, Fingerprint, Outcome, TestName};
+use flotilla_net::link::{Close, KEY_NOT_TRUSTED, Link, LinkEvent, LinkId, LinkNews, SendMessage};
+use flotilla_net::trust::TrustedKeys;
 use flotilla_os::process::RunId;
+use flotilla_os::unix_seconds;
+use flotilla_runtime::shell::{CoreActor, Timed, Timer};
+use flotilla_runtime::{reactor_now, runtime};
 use flotilla_sandbox::confine::Confinement;
-use flotilla_sandbox::job_process::{BestConfinement, JobSetup, detect};
+use flotilla_sandbox::job_process::{BestConfinement, JobOwner, JobProcess, JobSetup, detect};
+use flotilla_store::workspace::Workspace;
 
+use super::fetch::{FetchRequest, Fetcher, Peers, StopFetch};
+use super::input_store::{Lack, Place, StoreError, StoreThread, StoredPack};
+use super::intake::Intake;
+use super::session::{Effect, Input, Session};
 use super::settings::WorkSettings;
+use super::{LinkedClient, SessionEvent};
 
-/// The directories of a job.
-#[derive(Clone, Debug)]
-pub struct Place {
-    /// The root of the tree.
-    pub root: PathBuf,
-    /// The directory for temporary files.
-    pub tmp: PathBuf,
+/// Ends a session that has not received anything, and leaves its link alone.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub struct DismissSession;
+
+/// Asks what the job is doing.
+#[derive(Message)]
+#[rtype(result = "JobActivity")]
+pub struct GetJobActivity;
+
+/// The actors and settings that a session uses.
+pub struct SessionDeps {
+    /// The keys whose clients may be served.
+    pub trusted: TrustedKeys,
+    /// The thread that keeps the inputs on disk.
+    pub inputs: StoreThread,
+    /// The settings of the Work port.
+    pub settings: WorkSettings,
+    /// How jobs are confined, or why they are refused.
+    pub confinement: Result<Confinement, ConfinementError>,
+    /// Number of tests that run at a time.
+    pub slots: NonZeroUsize,
+    /// Where large blobs can be fetched. `None` in a worker.
+    pub peers: Option<Peers>,
+}
+
+/// The actor that serves one client, from its turn to its end.
+pub struct WorkSession {
+    core: Session,
+    client: LinkedClient,
+    deps: Rc<SessionDeps>,
+    handler: Recipient<SessionEvent>,
+    packet: Option<Box<WorkPacket>>,
+    /// A pack that has arrived and is not yet on its way to the disk.
+    arriving: Option<Pack>,
+    /// The queue of packs for the store, and the task that empties it; from the first pack on.
+    intake: Option<(Intake, SpawnHandle)>,
+    job: Option<JobProcess>,
+    failures: Failures,
+    /// The suite of the test that started last.
+    suite: String,
+    /// The actors that fetch blobs from other peers.
+    fetchers: Vec<Addr<Fetcher>>,
+    /// True once the cleanup has begun.
+    ending: bool,
+    /// True once the cleanup is complete.
+    ended: bool,
+    since: Instant,
+    timer: Timer,
+    effects: Vec<Effect>,
+}
+
+impl WorkSession {
+    /// Creates the session of the client that is served next.
+    pub(super) fn new(
+        core: Session,
+        client: LinkedClient,
+        deps: Rc<SessionDeps>,
+        handler: Recipient<SessionEvent>,
+    ) -> Self {
+        Self {
+            core,
+            client,
+            deps,
+            handler,
+            packet: None,
+            arriving: None,
+            intake: None,
+            job: None,
+            failures: Failures::default(),
+            suite: String::new(),
+            fetchers: Vec::new(),
+            ending: false,
+            ended: false,
+            since: reactor_now(),
+            timer: Timer::default(),
+            effects: Vec::new(),
+        }
+    }
+
+    /// Logs which key requests what, before any of it is done.
+    fn audit(&self, packet: &WorkPacket) {
+        let clock = unix_seconds();
+        let made = i128::from(clock) - i128::from(packet.issued);
+        log::info!(
+            target: "work",
+            "starting a job of {}: tree {} ({:?}), {} tests so far, for {}, requested {made} s ago by its clock",
+            self.client.key, packet.root, untrusted_text(&packet.client_root, SHORT), packet.tests, packet.engine
+        );
+    }
+
+    fn survey(&mut self, context: &mut Context<Self>) {
+        let Some(packet) = &self.packet else { return };
+        if let Err(reason) = &self.deps.confinement {
+            // Before the client sends its inputs in vain.
+            context.notify(Input::Broken(reason.to_string()));
+            return;
+        }
+        let LinkedClient { id, key, .. } = self.client;
+        let WorkPacket {
+            root, offers_all, ..
+        } = **packet;
+        let asked = self
+            .deps
+            .inputs
+            .ask(move |store| store.survey(id, key, root, offers_all));
+        context.spawn(wrap_future::<_, Self>(asked).map(|answer, this, context| {
+            let input = match answer {
+                Ok(Lack::Blobs(missing)) => Input::Surveyed(missing),
+                Ok(Lack::All) => Input::LacksAll,
+                Err(error) => broken(&error),
+            };
+            this.input(input, context);
+        }));
+    }
+
+    /// Passes the pack that has just arrived, if any, to the intake. The returned future completes when it has room there.
+    fn store(&mut self, context: &mut Context<Self>) -> ResponseActFuture<Self, ()> {
+        let Some(pack) = self.arriving.take() else {
+            return Box::pin(ready(()));
+        };
+        let (intake, _) = self.intake.get_or_insert_with(|| {
+            let (intake, waiting) = Intake::new();
+            let session = context.address();
+            let tell = move |stored| match stored {
+                Ok(StoredPack { left, large }) => {
+                    if !large.is_empty() {
+                        session.do_send(Input::AlsoLacks(large));
+                    }
+                    session.do_send(Input::Stored { left });
+                }
+                Err(error) => session.do_send(broken(&error)),
+            };
+            let storing = waiting.store(self.client.id, self.deps.inputs.clone(), tell);
+            (intake, context.spawn(wrap_future(storing)))
+        });
+        Box::pin(wrap_future(intake.clone().add(pack)))
+    }
+
+    fn lay_out(&mut self, context: &mut Context<Self>) {
+        let run = RunId::random();
+        // Short, since Node's tests make sockets below it, whose paths have at most 107 bytes.
+        let tmp = format!("{:.12}", run.to_string());
+        let id = self.client.id;
+        let asked = self.deps.inputs.ask(move |store| store.lay_out(id, &tmp));
+        self.deps
+            .inputs
+            .order(move |store| store.save_workspace(id));
+        context.spawn(
+            wrap_future::<_, Self>(asked).map(|answer, this, context| match answer {
+                Ok(Some(place)) => this.start(run, &place, context),
+                Ok(None) => this.input(Input::Lacking, context),
+                Err(error) => this.input(broken(&error), context),
+            }),
+        );
+    }
+
+    fn start(&mut self, run: RunId, place: &Place, context: &mut Context<Self>) {
+        if self.core.is_over() || !runtime::is_there() {
+            return;
+        }
+        let SessionDeps {
+            settings,
+            slots,
+            confinement,
+            ..
+        } = &*self.deps;
+        let (Some(packet), Ok(confinement)) = (&self.packet, confinement) else {
+            return;
+        };
+        let setup = job_setup(run, packet, place, settings, *slots, confinement.clone());
+        self.failures.root = Some(place.root.clone());
+        let session = context.address();
+        let owner = JobOwner::of(move |kind| {
+            session.do_send(ExecutorEvent {
+                executor: ExecutorId(0),
+                kind,
+            })
+        });
+        let session = context.address();
+        let recalled = move |lease, case| {
+            session.do_send(Input::Recalled {
+                lease,
+                case: Box::new(case),
+            })
+        };
+        let owner = JobOwner {
+            recalled: Box::new(recalled),
+            ..owner
+        };
+        match JobProcess::start(&settings.job_process, &setup, owner) {
+            Ok(job) => self.job = Some(job),
+            Err(error) => self.input(
+                Input::Broken(format!("cannot start a job process: {error}")),
+                context,
+            ),
+        }
+    }
+
+    /// Ends what is running. When nothing is left, another client can have its place.
+    fn end(&mut self, context: &mut Context<Self>) {
+        for fetcher in self.fetchers.drain(..) {
+            fetcher.do_send(StopFetch);
+        }
+        if self.ending {
+            return;
+        }
+        self.ending = true;
+        if let Some((_, storing)) = self.intake.take() {
+            context.cancel_future(storing);
+        }
+        if let Some(root) = self.failures.suspect() {
+            // The workspace is verified before it is used again.
+            self.deps.inputs.order(move |_| {
+                if let Err(error) = Workspace::suspect(&root) {
+                    log::warn!(target: "work", "{error}");
+                }
+            });
+        }
+        let job = self.job.take();
+        let inputs = self.deps.inputs.clone();
+        let link = self.client.id;
+        let handler = self.handler.clone();
+        handler.do_send(SessionEvent::Ending(link));
+        // The slots are free as soon as the processes are gone. The place of the client is free only
+        // after the workspace is clean, when this actor is dropped.
+        let cleaned = async move {
+            if let Some(job) = job {
+                job.end().await;
+            }
+            handler.do_send(SessionEvent::Vacated(link));
+            let cleaned = inputs.ask(move |store| {
+                store.clean_up(link);
+                Ok(())
+            });
+            cleaned.await.is_ok()
+        };
+        context.spawn(
+            wrap_future::<_, Self>(cleaned).map(|cleaned, this, context| {
+                this.ended = cleaned;
+                context.stop();
+            }),
+        );
+    }
+}
+
+/// Whether a test ended by a signal with which jobs are ended, or as a shell does whose command got one.
+fn was_killed(result: &LeaseResult) -> bool {
+    let LeaseResult::Judged(judged) = result else {
+        return false;
+    };
+    let output = &judged.run.output;
+    !output.timed_out && matches!(output.exit, Exit::Signal(9 | 15) | Exit::Code(137 | 143))
+}
+
+fn broken(error: &StoreError) -> Input {
+    match error {
+        StoreError::Crowded => Input::Stop(error.to_string()),
+        _ => Input::Broken(error.to_string()),
+    }
+}
+
+impl Timed for WorkSession {
+    fn timer(&mut self) -> &mut Timer {
+        &mut self.timer
+    }
+
+    fn due(&self) -> Option<Instant> {
+        self.core.deadline()
+    }
+
+    fn on_time(&mut self, context: &mut Context<Self>) {
+        self.input(Input::Time, context);
+    }
+}
+
+impl CoreActor for WorkSession {
+    type Input = Input;
+    type Effect = Effect;
+
+    fn effects(&mut self) -> &mut Vec<Effect> {
+        &mut self.effects
+    }
+
+    fn step(&mut self, now: Instant, input: Input, effects: &mut Vec<Effect>) {
+        self.core.handle(now, input, effects);
+    }
+
+    fn after_input(&mut self, context: &mut Context<Self>) {
+        self.set_timer(context);
+    }
+
+    fn perform(&mut self, effect: Effect, context: &mut Context<Self>) {
+        match effect {
+            // The credit limits how much may wait to be sent; a link that exceeds its own limit ends.
+            Effect::Send(message) => self.client.link.do_send(SendMessage(message)),
+            Effect::Admitted(packet) => {
+                self.audit(&packet);
+                self.packet = Some(packet);
+            }
+            Effect::Survey => self.survey(context),
+            Effect::Store(pack) => self.arriving = Some(pack),
+            Effect::Fetch {
+                blobs,
+                holder,
+                ticket,
+            } => {
+                let SessionDeps {
+                    inputs,
+                    peers: Some(peers),
+                    settings,
+                    ..
+                } = &*self.deps
+                else {
+                    context.notify(Input::Refuse("a worker knows no other peers".into()));
+                    return;
+                };
+                let request = FetchRequest {
+                    job: self.client.id,
+                    client: self.client.key,
+                    blobs: blobs.into_iter().collect(),
+                    holder,
+                    ticket,
+                    patience: settings.patience.piece,
+                };
+                let ended = context.address().recipient();
+                self.fetchers
+                    .push(Fetcher::start(request, peers, inputs.clone(), ended));
+            }
+            Effect::Prepare => self.lay_out(context),
+            Effect::Demand(demand) => self
+                .handler
+                .do_send(SessionEvent::Demand(self.client.id, demand)),
+            Effect::Run(lease) => {
+                if let Some(job) = &self.job {
+                    // The session's credit limits the number of leases.
+                    let urgent = lease.case.is_awaited();
+                    job.run(*lease, urgent);
+                }
+            }
+            Effect::Withdraw(leases) => {
+                if let Some(job) = &self.job {
+                    job.withdraw(leases);
+                }
+            }
+            Effect::Recall => {
+                if let Some(job) = &self.job {
+                    job.recall();
+                }
+            }
+            Effect::Close(reason) => self.client.link.do_send(Close { reason }),
+            Effect::Over(reason) => {
+                let done = self.core.done();
+                log::info!(
+                    target: "work",
+                    "finished the job of {}: {:?}; {} tests ran, {} of them with unexpected results, {} did not, in {:.1} s",
+                    self.client.key, untrusted_text(reason, LONG), done.ran, done.unexpected, done.others, self.since.elapsed().as_secs_f32()
+                );
+                self.end(context);
+            }
+        }
+    }
+}
+
+impl Actor for WorkSession {
+    type Context = Context<Self>;
+
+    fn started(&mut self, context: &mut Self::Context) {
+        self.set_timer(context);
+    }
+}
+
+impl Drop for WorkSession {
+    /// Notifies the handler, however the session ends.
+    fn drop(&mut self) {
+        self.handler.do_send(SessionEvent::Ended {
+            link: self.client.id,
+            in_order: self.ended,
+            tests: self.core.tally(),
+        });
+    }
+}
+
+impl Handler<LinkNews<WorkMessage>> for WorkSession {
+    type Result = ResponseActFuture<Self, ()>;
+
+    /// The returned future completes when the message is handled; for a pack, when it waits to be stored. The
+    /// link reads nothing more from the client before that.
+    fn handle(&mut self, news: LinkNews<WorkMessage>, context: &mut Self::Context) -> Self::Result {
+        match news.what {
+            // The link checked the key when it passed the message on, but trust may have been withdrawn since.
+            LinkEvent::Message(_) if !self.deps.trusted.contains(self.client.key) => {
+                self.input(Input::Refuse(KEY_NOT_TRUSTED.into()), context);
+            }
+            LinkEvent::Message(message) => {
+                self.input(Input::Said(message), context);
+                return self.store(context);
+            }
+            LinkEvent::Ended(end) => self.input(Input::LinkEnded(end.to_string()), context),
+            // The handler has already received `Up`.
+            LinkEvent::Up(_) | LinkEvent::Suspected | LinkEvent::Recovered => {}
+        }
+        Box::pin(ready(()))
+    }
+}
+
+impl Handler<Input> for WorkSession {
+    type Result = ();
+
+    fn handle(&mut self, input: Input, context: &mut Self::Context) {
+        self.input(input, context);
+    }
+}
+
+impl Handler<DismissSession> for WorkSession {
+    type Result = ();
+
+    fn handle(&mut self, _: DismissSession, context: &mut Self::Context) {
+        self.ended = true;
+        context.stop();
+    }
+}
+
+impl Handler<GetJobActivity> for WorkSession {
+    type Result = MessageResult<GetJobActivity>;
+
+    fn handle(&mut self, _: GetJobActivity, _: &mut Self::Context) -> Self::Result {
+        let root = self
+            .packet
+            .as_ref()
+            .map_or("", |packet| &packet.client_root);
+        MessageResult(JobActivity {
+            client: self.client.key,
+            subject: Subject::new(root, &self.suite),
+            stage: self.core.stage(),
+            tests: self.core.tally(),
+        })
+    }
+}
+
+impl Handler<ExecutorEvent> for WorkSession {
+    type Result = ();
+
+    fn handle(
+        &mut self,
+        ExecutorEvent { kind: what, .. }: ExecutorEvent,
+        context: &mut Self::Context,
+    ) {
+        self.failures.note(self.client.key, &what);
+        let input = match what {
+            ExecutorEventKind::Started { lease, name, .. } => {
+                self.suite.clone_from(&name.suite);
+                Input::Started {
+                    lease: lease.0,
+                    name,
+                }
+            }
+            // Only runs and their proxies emit these events.
+            ExecutorEventKind::Queued { .. }
+            | ExecutorEventKind::Slots(_)
+            | ExecutorEventKind::IsolatesSerial => return,
+            ExecutorEventKind::Finished { lease, ending }
+                if !self.deps.settings.hold_killed.is_zero() && was_killed(&ending) =>
+            {
+                let finished = Input::Finished {
+                    lease: lease.0,
+                    ending,
+                };
+                context.notify_later(finished, self.deps.settings.hold_killed);
+                return;
+            }
+            ExecutorEventKind::Finished { lease, ending } => Input::Finished {
+                lease: lease.0,
+                ending,
+            },
+            ExecutorEventKind::Lost { reason } => Input::Broken(reason),
+            ExecutorEventKind::Died { reason, .. } => Input::JobDied(reason),
+            ExecutorEventKind::Ready { .. } => Input::Prepared,
+            ExecutorEventKind::Suspected | ExecutorEventKind::Recovered => return,
+        };
+        self.input(input, context);
+    }
+}
+
+/// The maximum number of tests of a job that the log names: mostly, one reason holds for all.
+const MAX_LOGGED: usize = 10;
+
+/// What has gone wrong in a job, as the events of its job process show.
+#[derive(Debug, Default)]
+struct Failures {
+    /// The root of the job's workspace, once it is laid out.
+    root: Option<PathBuf>,
+    /// Whether damage in the workspace could explain some result.
+    any: bool,
+    /// The tests whose process is being started, or runs.
+    started: BTreeMap<LeaseId, TestName>,
+    logged: usize,
+}
+
+impl Failures {
+    /// Takes note of an event in the job of this client, and logs a test that could not be run.
+    fn note(&mut self, client: Fingerprint, event: &ExecutorEventKind) {
+        match event {
+            ExecutorEventKind::Started { lease, name, .. } => {
+                self.started.insert(*lease, name.clone());
+            }
+            ExecutorEventKind::Finished { lease, ending } => {
+                self.any |= may_be_wrong(ending);
+                let name = self.started.remove(lease);
+                match ending {
+                    LeaseResult::Failed(failed) => {
+                        self.log(client, Some(&failed.name), &failed.reason)
+                    }
+                    LeaseResult::Unable { reason } => self.log(client, name.as_ref(), reason),
+                    _ => {}
+                }
+            }
+            // A damaged engine already fails its probe.
+            ExecutorEventKind::Lost { .. } | ExecutorEventKind::Died { .. } => self.any = true,
+            _ => {}
+        }
+    }
+
+    /// There is no `name` if the failure came before the test's own process, as a setup command does.
+    fn log(&mut self, client: Fingerprint, name: Option<&TestName>, reason: &str) {
+        if self.logged == MAX_LOGGED {
+            return;
+        }
+        self.logged += 1;
+        let name = name.map_or_else(
+            || "a test".to_owned(),
+            |name| untrusted_text(name.to_string(), SHORT),
+        );
+        let last = if self.logged == MAX_LOGGED {
+            "; further tests of this job are only counted"
+        } else {
+            ""
+        };
+        log::warn!(target: "work", "cannot run {name} for {client}: {}{last}", untrusted_text(reason, LONG));
+    }
+
+    /// Returns the root of the workspace, if damage in it could explain what has happened.
+    fn suspect(&self) -> Option<PathBuf> {
+        if self.any { self.root.clone() } else { None }
+    }
+}
+
+/// Whether a client may find this result wrong. The client's word is not awaited: one that runs no tests itself cannot tell.
+fn may_be_wrong(ending: &LeaseResult) -> bool {
+    match ending {
+        LeaseResult::Withdrawn => false,
+        LeaseResult::Judged(judged) if judged.run.judgement.outcome == Outcome::Skip => true,
+        _ => ending.as_expected() != Some(true),
+    }
+}
+
+/// Why this machine cannot run the tests of others.
+#[derive(Debug, thiserror::Error)]
+pub enum ConfinementError {
+    /// The path of the home directory cannot be made absolute.
+    #[error("cannot find the home directory: {0}")]
+    Home(#[source] io::Error),
+    /// The trial of a job process has failed.
+    #[error("{source} (work.confine is \"{least}\")")]
+    TooWeak {
+        /// How it has failed.
+        source: Box<dyn Error + Send + Sync>,
+        /// What the settings demand.
+        least: Extent,
+    },
 }
 
 /// Finds out how the jobs of a daemon with this home are confined, if their tests run as `user`.
 ///
 /// # Errors
-/// Why they cannot be confined as the settings demand.
+/// [`ConfinementError`] if they cannot be confined as the settings demand.
 pub async fn confinement(
     home: &Path,
     settings: &WorkSettings,
     user: Option<u32>,
-) -> Result<BestConfinement, String> {
-    let home = std::path::absolute(home)
-        .map_err(|error| format!("cannot find the home directory: {error}"))?;
+) -> Result<BestConfinement, ConfinementError> {
+    let home = std::path::absolute(home).map_err(ConfinementError::Home)?;
     // The built-in shell is this program itself.
     let read: Vec<_> = settings.builtin.iter().take(1).cloned().collect();
     let least = Confinement {
@@ -57,17 +648,20 @@ pub async fn confinement(
             },
             ..best
         }),
-        Err(why) => Err(format!("{why} (work.confine is \"{}\")", settings.confine)),
+        Err(why) => Err(ConfinementError::TooWeak {
+            source: why.into(),
+            least: settings.confine,
+        }),
     }
 }
 
 /// Returns the setup of the job process for this packet.
-pub fn host_setup(
+pub fn job_setup(
     run: RunId,
     packet: &WorkPacket,
     place: &Place,
     settings: &WorkSettings,
-    jobs: NonZeroUsize,
+    slots: NonZeroUsize,
     confinement: Confinement,
 ) -> JobSetup {
     let native = match &packet.engine {
@@ -84,7 +678,7 @@ pub fn host_setup(
     JobSetup {
         run,
         limits: Some(settings.limits.clone()),
-        jobs,
+        jobs: slots,
         root: place.root.clone().into(),
         // Removed together with the job's other temporary files.
         scratch: place.tmp.join("flo").into(),

@@ -1,14 +1,14 @@
-//! The Work port: runs tests for runners of trusted peers, which share its job slots.
+//! The Work port: runs tests for runners of trusted peers, which share its slots.
 //!
 //! ```text
 //!  Link ──LinkNews──▶ WorkHandler ◀──▶ ClientQueue, Sharing (cores)
 //!   │                   │     ▲
-//!   │        SessionInput     SessionEvent
+//!   │      session::Input     SessionEvent
 //!   │ in its turn       ▼     │
 //!   └────LinkNews────▶ WorkSession* ◀─▶ Session (a core)
 //!                       │   │  ▲
-//!   SurveyInputs, Put,  │   │  └──ExecutorEvent── JobProcess ◀──pipes──▶ ProcessRunner*
-//!   LayOut              ▼   └─────────run─────────▲
+//!   survey, put,        │   │  └──ExecutorEvent── JobProcess ◀──pipes──▶ ProcessRunner*
+//!   lay_out             ▼   └─────────run─────────▲
 //!                   InputStore
 //! ```
 //!
@@ -18,59 +18,714 @@
 //!
 //! The handler owns the link of a client until the first message in its turn. From then on, the session owns it.
 //!
-//! | file | holds |
-//! |---|---|
-//! | `handler` | [`WorkHandler`], the shell of the next two |
-//! | `queue` | which client is served next: a state machine without clock, link or actor |
-//! | `sharing` | whose test starts next: another one |
-//! | `permit_line` | keeps HEAVY tests and groups apart, across all runs |
-//! | `messages` | the messages from sessions and fetchers to their parents |
-//! | `actor` | `WorkSession`, the core's shell |
-//! | `session` | the conversation with one client: a state machine without clock, thread or actor |
-//! | `pace` | how many leases a client may have at a time |
-//! | `patience` | [`Patience`]: how long a client may be silent, and a test may take |
-//! | `admission` | the checks before anything is done: packets, cases, environment |
-//! | `referrals` | how often a client may send this machine to other peers for blobs |
-//! | `fetch` | large blobs from peer to peer |
-//! | `intake` | a client's packs on their way to the input store |
-//! | `input_store` | the inputs on disk, on a separate thread |
-//! | `store_requests` | its messages and errors |
-//! | `upkeep` | orders to the input store that belong to no job |
-//! | `logbook` | adds up what jobs and own runs do, for people who watch |
-//! | `mishaps` | what has gone wrong in a job |
-//! | `job` | how jobs are confined, and the setup of a job's host |
-//! | `settings` | [`WorkSettings`] |
+//! [`WorkHandler`] is the actor around two state machines: [`queue`] decides which client is served
+//! next, and [`sharing`] whose test starts next. Each served client has an actor of its own, around a
+//! [`session`], which checks the packet and every test case before anything is done. Large blobs may
+//! come from another peer instead of from the client.
 
-mod actor;
+use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use actix::fut::{ready, wrap_future};
+use actix::{
+    Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message,
+    ResponseActFuture, 
+};
+use flotilla_messages::Fingerprint;
+use flotilla_messages::inputs::Digest;
+use flotilla_messages::port::activity::{JobActivity, RunProgress, TestTally};
+use flotilla_messages::port::local::{Exclusion, PortView};
+use flotilla_messages::port::work::WorkMessage;
+use flotilla_messages::ticket::Ticket;
+use flotilla_net::link::{
+    ChangeOwner, Close, KEY_NOT_TRUSTED, Link, LinkEvent, LinkId, LinkNews, Listening, SendMessage,
+};
+use flotilla_net::trust::{Decision, TrustedKeys};
+use flotilla_runtime::shell::CoreActor;
+use flotilla_runtime::{DeathWatch, reactor_now};
+use flotilla_sandbox::confine::Confinement;
+use flotilla_store::engine::Machine;
+use tokio::sync::oneshot;
+
+use self::fetch::{MAX_SERVED};
+use self::input_store::{InputStore, StoreThread};
+use self::job::{DismissSession, GetJobActivity, SessionDeps, WorkSession};
+use self::logbook::{Logbook};
+use self::queue::{ClientQueue, Effect, Input, out_of_turn};
+use self::session::{Session};
+use self::sharing::{Demand, Sharing};
+use crate::local::LocalHandler;
+use crate::ports::{GetPortView, port_view};
+use crate::status::{OwnActivity, StatusHandler};
+use crate::{DaemonEvent, Stop};
+
 mod admission;
 mod fetch;
-mod handler;
 mod input_store;
 mod intake;
 mod job;
 mod logbook;
-mod messages;
-mod mishaps;
 mod pace;
-mod patience;
-mod permit_line;
 pub mod queue;
-mod referrals;
 pub mod session;
-#[cfg(test)]
-mod session_tests;
 mod settings;
 pub mod sharing;
-mod store_requests;
-mod upkeep;
 
 pub use admission::AdmissionPolicy;
 pub(crate) use fetch::Peers;
-pub use handler::{ClaimPermits, Claimed, Drain, DrainAndEnd, GetClientLoad, OwnRun, WorkHandler};
-pub(crate) use handler::{DaemonParts, WorkDependencies};
 pub use input_store::StorePaths;
-pub use job::confinement;
-pub use messages::ClientLoad;
-pub use patience::Patience;
-pub use settings::{OUTGOING, WorkSettings};
-pub(super) use upkeep::SweepInputs;
+pub use job::{ConfinementError, confinement};
+pub use settings::{OUTGOING, Patience, WorkSettings};
+
+/// The interval at which load and activity are read for other daemons.
+const READING_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval at which old inputs are removed: they also age, and disks fill up, while no client comes.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(60 * 60);
+/// The maximum time that a shutdown waits for a job's cleanup.
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The settings and resources with which a [`WorkHandler`] serves clients.
+pub(crate) struct WorkDependencies {
+    /// The fingerprint of this machine's key.
+    pub own: Fingerprint,
+    /// The keys that may have links.
+    pub trusted: TrustedKeys,
+    /// Number of tests that run at a time.
+    pub slots: u16,
+    /// Where inputs are stored, and the limits of the store.
+    pub store_paths: StorePaths,
+    /// The settings of the Work port.
+    pub settings: WorkSettings,
+    /// How jobs are confined, or why they are refused.
+    pub confinement: Result<Confinement, ConfinementError>,
+    /// The rest of the daemon; `None` in a worker.
+    pub daemon: Option<DaemonParts>,
+}
+
+/// What the Work port of a daemon has, and that of a worker lacks.
+pub(crate) struct DaemonParts {
+    /// The listener; `None` once the actor is stopping.
+    pub listening: Option<Listening>,
+    /// Where large blobs can be fetched.
+    pub peers: Peers,
+    /// Receives the load that clients put on this machine.
+    pub local: Addr<LocalHandler>,
+    /// Receives what this machine is doing.
+    pub status: Addr<StatusHandler>,
+}
+
+/// The actor that serves runners of trusted peers: the shell of `ClientQueue` and of `Sharing`.
+pub struct WorkHandler {
+    own: Fingerprint,
+    host: Arc<Machine>,
+    deps: Rc<SessionDeps>,
+    /// Its reference count, minus one, is the number of peers that fetch blobs from here.
+    served: Rc<()>,
+    sharing: Sharing,
+    queue: ClientQueue,
+    waiting: BTreeMap<LinkId, LinkedClient>,
+    serving: BTreeMap<LinkId, Served>,
+    logbook: Logbook,
+    daemon: Option<DaemonParts>,
+    /// Notifies the shutdown that the last session has ended.
+    stopping: Option<oneshot::Sender<()>>,
+    effects: Vec<Effect>,
+    watch: DeathWatch<DaemonEvent>,
+}
+
+/// A client that has a session.
+struct Served {
+    client: LinkedClient,
+    session: Addr<WorkSession>,
+    /// True until its first message, which shows whether it only fetches blobs. If not, the session gets the link.
+    is_silent: bool,
+}
+
+/// A client and its link.
+#[derive(Clone)]
+struct LinkedClient {
+    id: LinkId,
+    key: Fingerprint,
+    exporter: [u8; 32],
+    link: Addr<Link<WorkMessage>>,
+}
+
+/// The refusal of a fetch. It is the same whether or not the blobs are here.
+const NO_TICKET: &str = "blobs are served only with a ticket for a current job";
+
+/// A message from a session to its handler.
+#[derive(Message)]
+#[rtype(result = "()")]
+enum SessionEvent {
+    /// What the job of the client with this link needs.
+    Demand(LinkId, Demand),
+    /// The conversation on this link is over, and the job's processes are being killed.
+    Ending(LinkId),
+    /// They are gone. The workspace is still being cleaned.
+    Vacated(LinkId),
+    /// The session has ended. Nothing follows.
+    Ended {
+        /// The link of the session's client.
+        link: LinkId,
+        /// True if nothing is left of the job.
+        in_order: bool,
+        /// The final numbers of its tests.
+        tests: TestTally,
+    },
+}
+
+/// The load that clients put on this machine.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Message)]
+#[rtype(result = "()")]
+pub struct ClientLoad {
+    /// Number of tests that run for clients.
+    pub running: u16,
+    /// Number of clients that are served or waiting.
+    pub clients: u16,
+    /// Whether no more tests of clients start.
+    pub draining: bool,
+}
+ 
+/// Asks for the load that clients put on this machine at this moment.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "ClientLoad")]
+pub struct GetClientLoad;
+
+/// The progress of the local runner with this link; `None` if the link has ended.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "()")]
+pub struct OwnRun(pub LinkId, pub Option<RunProgress>);
+
+/// This machine's own user has claimed this many slots.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "()")]
+pub struct Claimed(pub u16);
+
+/// All tests of the local runner with this link that have a permit or wait for one. Returns those that have one.
+#[derive(Clone, Debug, Message)]
+#[rtype(result = "Vec<u64>")]
+pub struct ClaimPermits(pub LinkId, pub Vec<(u64, Exclusion)>);
+
+/// Removes inputs that are too old or too much.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(crate) struct SweepInputs;
+
+/// Begins or ends draining. Returns false if draining cannot end, because a shutdown waits for it.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "bool")]
+pub struct Drain(pub bool);
+
+/// Drains, then asks the daemon to end. Returns the longest wait; `None` if there is no job to wait for.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Option<Duration>")]
+pub struct DrainAndEnd;
+
+impl WorkHandler {
+    /// Creates the actor.  Must be called in an actix `System`. Reads some of this
+    /// machine's libraries, which takes a few milliseconds.
+    pub(crate) fn new(dependencies: WorkDependencies, watch: DeathWatch<DaemonEvent>) -> Self {
+        let WorkDependencies {
+            own,
+            trusted,
+            slots,
+            store_paths,
+            settings,
+            confinement,
+            daemon,
+        } = dependencies;
+
+        Self {
+            own,
+            sharing: Sharing::new(
+                slots,
+                confinement.as_ref().is_ok_and(Confinement::has_own_network),
+            ),
+            queue: ClientQueue::new(settings.clients),
+            host: Arc::new(Machine::detect()),
+            deps: Rc::new(SessionDeps {
+                trusted,
+                inputs: StoreThread::start(store_paths),
+                settings,
+                confinement,
+                slots: NonZeroUsize::new(slots.into()).unwrap_or(NonZeroUsize::MIN),
+                peers: daemon.as_ref().map(|daemon| daemon.peers.clone()),
+            }),
+            served: Rc::new(()),
+            waiting: BTreeMap::new(),
+            serving: BTreeMap::new(),
+            logbook: Logbook::default(),
+            daemon,
+            stopping: None,
+            effects: Vec::new(),
+            watch,
+        }
+    }
+
+    /// Starts the session of the client that is served next.
+    fn begin(&mut self, id: LinkId, context: &mut Context<Self>) {
+        let Some(client) = self.waiting.remove(&id) else {
+            return;
+        };
+        let policy = AdmissionPolicy {
+            client: client.key,
+            own: self.own,
+            exporter: client.exporter,
+            host: Arc::clone(&self.host),
+        };
+        let patience = self.deps.settings.patience;
+        let core = Session::new(reactor_now(), policy, patience, self.sharing.share().slots);
+        client
+            .link
+            .do_send(SendMessage(WorkMessage::Queue { ahead: 0 }));
+        let session = WorkSession::new(
+            core,
+            client.clone(),
+            Rc::clone(&self.deps),
+            context.address().recipient(),
+        )
+        .start();
+        self.serving.insert(
+            id,
+            Served {
+                client,
+                session,
+                is_silent: true,
+            },
+        );
+    }
+
+    fn tell_session(&self, link: LinkId, input: session::Input) {
+        if let Some(served) = self.serving.get(&link) {
+            served.session.do_send(input);
+        }
+    }
+
+    fn tell_sessions(&self, input: impl Fn() -> session::Input) {
+        for served in self.serving.values() {
+            served.session.do_send(input());
+        }
+    }
+
+    fn share(&mut self, input: sharing::Input) {
+        let mut effects = Vec::new();
+        self.sharing.handle(reactor_now(), input, &mut effects);
+        for (link, allotment) in effects {
+            self.tell_session(link, session::Input::Allotted(allotment));
+        }
+    }
+
+    /// Lets a shutdown go on if no session is left.
+    fn end_shutdown_if_idle(&mut self) {
+        if self.serving.is_empty()
+            && let Some(stopping) = self.stopping.take()
+        {
+            // The shutdown may no longer be waiting.
+            let _ = stopping.send(());
+        }
+    }
+
+    /// Asks all sessions what they are doing.
+    fn ask_sessions(&self) -> impl Future<Output = Vec<(LinkId, JobActivity)>> + use<> {
+        let asked: Vec<_> = self
+            .serving
+            .iter()
+            .map(|(link, served)| (*link, served.session.send(GetJobActivity)))
+            .collect();
+        async {
+            let mut jobs = Vec::new();
+            for (link, answer) in asked {
+                jobs.extend(answer.await.map(|job| (link, job)));
+            }
+            jobs
+        }
+    }
+
+    /// Updates the load and the activity that other daemons get.
+    fn take_reading(&mut self, context: &mut Context<Self>) {
+        context.spawn(wrap_future::<_, Self>(self.ask_sessions()).map(
+            |mut jobs, this, context| {
+                // A session may have ended since it answered.
+                jobs.retain(|(link, _)| this.serving.contains_key(link));
+                for (link, job) in jobs {
+                    this.input(
+                        Input::Running {
+                            link,
+                            running: running(&job),
+                        },
+                        context,
+                    );
+                    this.logbook.job(link, job);
+                }
+                if let Some(activity) = this.logbook.read(reactor_now(), this.waiting.len())
+                    && let Some(daemon) = &this.daemon
+                {
+                    daemon.status.do_send(OwnActivity(activity));
+                }
+            },
+        ));
+    }
+
+    fn measure_store(&self, context: &mut Context<Self>) {
+        let asked = wrap_future::<_, Self>(self.deps.inputs.ask(|store| Ok(store.size())));
+        context.spawn(asked.map(|size, this, _| this.logbook.store(size.ok())));
+    }
+
+    /// Serves blobs to a peer in the background. Refuses without a good ticket, or if too many peers are served already.
+    fn serve_blobs(&self, peer: LinkedClient, blobs: &[Digest], ticket: &Ticket) {
+        let mut clients = self.serving.values().map(|served| &served.client);
+        match clients.find(|client| ticket.admits(client.key, &client.exporter, peer.key)) {
+            None => refuse(&peer.link, NO_TICKET),
+            Some(_) if Rc::strong_count(&self.served) > MAX_SERVED => {
+                refuse(&peer.link, "too many peers are fetching from here")
+            }
+            Some(client) => {
+                log::debug!(
+                    "serving {} blobs of {} to {}",
+                    blobs.len(),
+                    client.key,
+                    peer.key
+                );
+                let inputs = self.deps.inputs.clone();
+                actix_rt::spawn(fetch::serve(
+                    peer.link,
+                    inputs,
+                    client.id,
+                    blobs.to_vec(),
+                    Rc::clone(&self.served),
+                ));
+            }
+        }
+    }
+
+    /// Handles the first message of a link, which shows whether a client or a peer that fetches blobs
+    /// is at the other end. Returns false if the message is left for a session.
+    fn first_message(
+        &mut self,
+        link: LinkId,
+        message: &WorkMessage,
+        context: &mut Context<Self>,
+    ) -> bool {
+        // A link that comes up gets a session at once if there is a place, so either may have one.
+        let (client, session) = if let Some(client) = self.waiting.remove(&link) {
+            self.input(Input::Left(link), context);
+            (client, None)
+        } else if let Some(served) = self.serving.get_mut(&link)
+            && served.is_silent
+        {
+            served.is_silent = false;
+            (served.client.clone(), Some(served.session.clone()))
+        } else {
+            return false;
+        };
+        match (
+            fetch::as_request(message, self.deps.trusted.contains(client.key)),
+            session,
+        ) {
+            (Some((blobs, ticket)), session) => {
+                // A peer that fetches takes no place.
+                if let Some(session) = session {
+                    session.do_send(DismissSession);
+                }
+                self.serve_blobs(client, blobs, ticket);
+            }
+            (None, None) => refuse(&client.link, out_of_turn(message)),
+            (None, Some(session)) => {
+                client.link.do_send(ChangeOwner(session.recipient()));
+                return false;
+            }
+        }
+        true
+    }
+}
+
+fn running(job: &JobActivity) -> u16 {
+    job.tests.running.try_into().unwrap_or(u16::MAX)
+}
+
+/// Tells the other end why it is refused, and closes its link.
+fn refuse(link: &Addr<Link<WorkMessage>>, reason: &str) {
+    log::debug!("refusing a peer: {reason}");
+    link.do_send(SendMessage(WorkMessage::Refused {
+        reason: reason.into(),
+    }));
+    link.do_send(Close {
+        reason: reason.into(),
+    });
+}
+
+impl CoreActor for WorkHandler {
+    type Input = Input;
+    type Effect = Effect;
+
+    fn effects(&mut self) -> &mut Vec<Effect> {
+        &mut self.effects
+    }
+
+    fn step(&mut self, _: Instant, input: Input, effects: &mut Vec<Effect>) {
+        self.queue.handle(input, effects);
+    }
+
+    fn perform(&mut self, effect: Effect, context: &mut Context<Self>) {
+        match effect {
+            Effect::TellAhead { link, ahead } => {
+                if let Some(client) = self.waiting.get(&link) {
+                    client
+                        .link
+                        .do_send(SendMessage(WorkMessage::Queue { ahead }));
+                }
+            }
+            Effect::TellDraining(link) => {
+                if let Some(client) = self.waiting.get(&link) {
+                    client.link.do_send(SendMessage(WorkMessage::Draining));
+                }
+            }
+            Effect::Drain(on) => self.tell_sessions(|| session::Input::Drain(on)),
+            Effect::Begin(link) => self.begin(link, context),
+
+            Effect::Close { link, reason } => {
+                if let Some(client) = self.waiting.remove(&link) {
+                    client.link.do_send(Close { reason });
+                }
+            }
+            Effect::Others(others) => self.tell_sessions(|| session::Input::Others(others)),
+            Effect::RefuseSession(link) => {
+                self.tell_session(link, session::Input::Refuse(KEY_NOT_TRUSTED.into()));
+            }
+            Effect::StopSession(reason) => {
+                self.tell_sessions(|| session::Input::Stop(reason.clone()))
+            }
+            Effect::Drained => self.watch.send(DaemonEvent::Asked),
+            Effect::Load(client_load) => {
+                if let Some(daemon) = &self.daemon {
+                    daemon.local.do_send(client_load);
+                }
+            }
+        }
+    }
+}
+
+impl Actor for WorkHandler {
+    type Context = Context<Self>;
+
+    fn started(&mut self, context: &mut Self::Context) {
+        context.run_interval(READING_INTERVAL, Self::take_reading);
+        context.run_interval(SWEEP_INTERVAL, |this, context| {
+            this.deps.inputs.order(InputStore::sweep_all);
+            this.measure_store(context);
+        });
+        self.measure_store(context);
+    }
+}
+
+impl Handler<LinkNews<WorkMessage>> for WorkHandler {
+    type Result = ResponseActFuture<Self, ()>;
+
+    fn handle(&mut self, news: LinkNews<WorkMessage>, context: &mut Self::Context) -> Self::Result {
+        let link = news.link;
+        if let LinkEvent::Message(message) = &news.what
+            && self.first_message(link, message, context)
+        {
+            return Box::pin(ready(()));
+        }
+        if let Some(served) = self.serving.get(&link) {
+            // A session that has ended needs no news.
+            return Box::pin(wrap_future(served.session.send(news)).map(|_, _, _| ()));
+        }
+        match news.what {
+            LinkEvent::Up(up) => {
+                let key = up.peer;
+                self.waiting.insert(
+                    link,
+                    LinkedClient {
+                        id: link,
+                        key,
+                        exporter: up.exporter,
+                        link: up.link,
+                    },
+                );
+                self.input(Input::Arrived { link, key }, context);
+            }
+
+            LinkEvent::Ended(_) => {
+                self.waiting.remove(&link);
+                self.input(Input::Left(link), context);
+            }
+            // A message here is from a link that was refused already, or whose blobs are being served.
+            LinkEvent::Message(_) | LinkEvent::Suspected | LinkEvent::Recovered => {}
+        }
+        Box::pin(ready(()))
+    }
+}
+
+impl Handler<SessionEvent> for WorkHandler {
+    type Result = ();
+
+    fn handle(&mut self, event: SessionEvent, context: &mut Self::Context) {
+        match event {
+            SessionEvent::Demand(link, demand) => {
+                if let Demand::Ready(_) = demand {
+                    self.input(Input::Ready(link), context);
+                    self.measure_store(context);
+                }
+                self.share(sharing::Input::Job(link, demand));
+            }
+            SessionEvent::Ending(link) => self.input(Input::SessionEnding(link), context),
+            SessionEvent::Vacated(link) => self.share(sharing::Input::JobEnded(link)),
+            SessionEvent::Ended {
+                link,
+                in_order,
+                tests,
+            } => {
+                self.logbook.job_ended(link, tests);
+                self.measure_store(context);
+                self.serving.remove(&link);
+                if !in_order {
+                    log::error!(target: "work", "a session did not shut down cleanly");
+                    self.watch.give_up();
+                }
+                self.end_shutdown_if_idle();
+                self.input(Input::SessionEnded(link), context);
+            }
+        }
+    }
+}
+
+impl Handler<Decision> for WorkHandler {
+    type Result = ();
+
+    fn handle(&mut self, decision: Decision, context: &mut Self::Context) {
+        if let Decision::Distrusted(key) = decision {
+            self.input(Input::Distrusted(key), context);
+        }
+    }
+}
+
+impl Handler<GetClientLoad> for WorkHandler {
+    type Result = ResponseActFuture<Self, ClientLoad>;
+
+    fn handle(&mut self, _: GetClientLoad, _: &mut Self::Context) -> Self::Result {
+        Box::pin(
+            wrap_future::<_, Self>(self.ask_sessions()).map(|jobs, this, _| {
+                let running = jobs
+                    .iter()
+                    .map(|(_, job)| running(job))
+                    .fold(0, u16::saturating_add);
+                ClientLoad {
+                    running,
+                    ..this.queue.load()
+                }
+            }),
+        )
+    }
+}
+
+impl Handler<SweepInputs> for WorkHandler {
+    type Result = ();
+
+    fn handle(&mut self, _: SweepInputs, _: &mut Self::Context) {
+        self.deps.inputs.order(InputStore::sweep_all);
+    }
+}
+
+impl Handler<OwnRun> for WorkHandler {
+    type Result = ();
+
+    fn handle(&mut self, OwnRun(link, progress): OwnRun, _: &mut Self::Context) {
+        self.logbook.run(link, progress);
+    }
+}
+
+impl Handler<Claimed> for WorkHandler {
+    type Result = ();
+
+    fn handle(&mut self, Claimed(claimed): Claimed, _: &mut Self::Context) {
+        self.share(sharing::Input::Claimed(claimed));
+    }
+}
+
+impl Handler<ClaimPermits> for WorkHandler {
+    type Result = Vec<u64>;
+
+    fn handle(
+        &mut self,
+        ClaimPermits(link, tests): ClaimPermits,
+        _: &mut Self::Context,
+    ) -> Vec<u64> {
+        self.share(sharing::Input::Local(link, tests));
+        self.sharing.permits(link)
+    }
+}
+
+impl Handler<Drain> for WorkHandler {
+    type Result = bool;
+
+    fn handle(&mut self, Drain(on): Drain, context: &mut Self::Context) -> bool {
+        if self.queue.is_leaving() {
+            return on;
+        }
+        log::info!(target: "work", "{}", if on { "draining" } else { "taking tests again" });
+        self.input(Input::Drain(on), context);
+        true
+    }
+}
+
+impl Handler<DrainAndEnd> for WorkHandler {
+    type Result = Option<Duration>;
+
+    fn handle(&mut self, _: DrainAndEnd, context: &mut Self::Context) -> Self::Result {
+        self.input(Input::Leave, context);
+        if self.serving.is_empty() {
+            return None;
+        }
+        let limit = self.deps.settings.drain;
+        log::info!(target: "work", "draining for at most {} s", limit.as_secs());
+        context.run_later(limit, |this, _| {
+            log::info!(target: "work", "the time for draining is over (work.drain)");
+            this.watch.send(DaemonEvent::Asked);
+        });
+        Some(limit)
+    }
+}
+
+impl Handler<GetPortView> for WorkHandler {
+    type Result = Option<PortView>;
+
+    fn handle(&mut self, _: GetPortView, _: &mut Self::Context) -> Self::Result {
+        Some(port_view("Work", self.daemon.as_ref()?.listening.as_ref()?))
+    }
+}
+
+impl Handler<Stop> for WorkHandler {
+    type Result = ResponseActFuture<Self, ()>;
+
+    fn handle(&mut self, Stop { reason }: Stop, context: &mut Self::Context) -> Self::Result {
+        if let Some(daemon) = &mut self.daemon {
+            daemon.listening = None;
+        }
+        self.input(Input::Stop(reason), context);
+        let (stopping, over) = oneshot::channel();
+        self.stopping = Some(stopping);
+        self.end_shutdown_if_idle();
+        let inputs = self.deps.inputs.clone();
+        let stopped = async move {
+            if tokio::time::timeout(CLEANUP_TIMEOUT, over).await.is_err() {
+                log::warn!(target: "work", "a job was not cleaned up in time");
+            }
+            let closed = inputs.ask(|store| {
+                store.close();
+                Ok(())
+            });
+            if let Err(error) = closed.await {
+                log::debug!("cannot close the store: {error}");
+            }
+        };
+        Box::pin(wrap_future::<_, Self>(stopped).map(|(), _, context| context.stop()))
+    }
+}
+
+
+

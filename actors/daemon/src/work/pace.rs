@@ -38,13 +38,13 @@ impl Pace {
         self.length += (duration.as_secs_f64() - self.length) * weight;
     }
 
-    /// Leases have arrived after job slots were idle for lack of them.
+    /// Leases have arrived after slots were idle for lack of them.
     pub(super) fn starved(&mut self) {
         // Limits the shift in `credit`, which reaches `MAX_AHEAD` at five.
         self.starved = (self.starved + 1).min(10);
     }
 
-    /// Returns how many leases the client may have with this many job slots. `before` is the credit that the client
+    /// Returns how many leases the client may have with this many slots. `before` is the credit that the client
     /// knows; it is kept if the change is too small to be worth a message.
     pub(super) fn credit(&self, slots: u16, before: u32) -> u32 {
         let least = least(slots);
@@ -61,7 +61,7 @@ impl Pace {
     }
 }
 
-/// Returns how many leases a client may have with this many job slots before anything is known of its tests.
+/// Returns how many leases a client may have with this many slots before anything is known of its tests.
 pub(super) fn least(slots: u16) -> u32 {
     let slots = NonZeroUsize::new(slots.into()).unwrap_or(NonZeroUsize::MIN);
     // There are at most 65,535 slots, so the result fits.
@@ -69,5 +69,262 @@ pub(super) fn least(slots: u16) -> u32 {
 }
 
 #[cfg(test)]
-#[path = "pace_tests.rs"]
-mod tests;
+mod tests {
+    use std::cmp::Reverse;
+    use std::collections::{BTreeMap, BinaryHeap, VecDeque};
+    use std::time::Instant;
+
+    use flotilla_execution::executor::{Judged, LeaseResult};
+    use flotilla_messages::port::work::{
+        MAX_LEASES, RemoteEnding, RemoteLease, RemoteNews, WorkMessage,
+    };
+    use flotilla_messages::{Judgement, Outcome, Output};
+
+    use super::*;
+    use crate::work::admission::tests::{case, key, packet, policy};
+    use crate::work::patience::Patience;
+    use crate::work::session::tests::handle;
+    use crate::work::session::{Effect, Input, Session};
+    use crate::work::sharing::Sharing;
+
+    /// A session with a simulated pool, and with a client that assigns as many leases as it may.
+    struct Loop {
+        session: Session,
+        sharing: Sharing,
+        now: Duration,
+        begun: Instant,
+        /// When events happen, with their numbers; the earliest first.
+        events: BinaryHeap<Reverse<(Duration, u64)>>,
+        what: BTreeMap<u64, Event>,
+        order: u64,
+        /// The time a message takes from the client to the session, or back.
+        latency: Duration,
+        length: Duration,
+        jobs: usize,
+        pool: VecDeque<RemoteLease>,
+        running: usize,
+        /// Tests that the client has not assigned yet. The fields from here on are the client's.
+        left: u64,
+        next: u64,
+        out: u64,
+        credit: u64,
+        messages: u64,
+        most_out: u64,
+    }
+
+    enum Event {
+        Said(WorkMessage),
+        Heard(WorkMessage),
+        Ended(Box<RemoteLease>),
+        Time,
+    }
+
+    impl Loop {
+        fn new(jobs: u16, length: Duration, latency: Duration) -> Self {
+            let begun = Instant::now();
+            Self {
+                session: Session::new(begun, policy(), Patience::default(), jobs),
+                sharing: Sharing::new(jobs, true),
+                now: Duration::ZERO,
+                begun,
+                events: BinaryHeap::new(),
+                what: BTreeMap::new(),
+                order: 0,
+                latency,
+                length,
+                jobs: jobs.into(),
+                pool: VecDeque::new(),
+                running: 0,
+                left: 0,
+                next: 0,
+                out: 0,
+                credit: 0,
+                messages: 0,
+                most_out: 0,
+            }
+        }
+
+        fn at(&mut self, after: Duration, event: Event) {
+            self.order += 1;
+            self.what.insert(self.order, event);
+            self.events.push(Reverse((self.now + after, self.order)));
+        }
+
+        fn input(&mut self, input: Input) {
+            for effect in handle(
+                &mut self.session,
+                &mut self.sharing,
+                self.begun + self.now,
+                input,
+            ) {
+                match effect {
+                    Effect::Send(message) => self.at(self.latency, Event::Heard(message)),
+                    Effect::Run(lease) => self.pool.push_back(*lease),
+                    Effect::Survey => self.input(Input::Surveyed(Vec::new())),
+                    Effect::Prepare => self.input(Input::Prepared),
+                    Effect::Admitted(_) => {}
+                    other => panic!("{other:?}"),
+                }
+            }
+            self.start();
+            if let Some(deadline) = self.session.deadline() {
+                let after = deadline.saturating_duration_since(self.begun + self.now);
+                self.at(after, Event::Time);
+            }
+        }
+
+        fn start(&mut self) {
+            while self.running < self.jobs
+                && let Some(lease) = self.pool.pop_front()
+            {
+                self.running += 1;
+                let name = lease.case.name.clone();
+                let number = lease.lease;
+                self.at(self.length, Event::Ended(Box::new(lease)));
+                self.input(Input::Started {
+                    lease: number,
+                    name,
+                });
+            }
+        }
+
+        fn ended(&mut self, lease: RemoteLease) {
+            self.running -= 1;
+            let output = Output {
+                duration: self.length,
+                ..Output::default()
+            };
+            let judgement = Judgement {
+                outcome: Outcome::Pass,
+                why: None,
+            };
+            let judged = Judged::from_output(lease.case, output, judgement);
+            self.input(Input::Finished {
+                lease: lease.lease,
+                ending: LeaseResult::Judged(Box::new(judged)),
+            });
+        }
+
+        fn heard(&mut self, message: WorkMessage) {
+            match message {
+                WorkMessage::Ready { credit } => self.credit = credit.into(),
+                WorkMessage::News(news) => {
+                    self.messages += 1;
+                    let judged = |news: &RemoteNews| {
+                        matches!(
+                            news,
+                            RemoteNews::Finished {
+                                ending: RemoteEnding::Judged(_),
+                                ..
+                            }
+                        )
+                    };
+                    self.out -= news.iter().filter(|news| judged(news)).count() as u64;
+                }
+                other => panic!("{other:?}"),
+            }
+            let count = self.credit.saturating_sub(self.out).min(self.left);
+            // As the scheduler does: several leases at once take fewer messages.
+            if count > 0 && (count >= self.credit / 4 || count == self.left) {
+                self.left -= count;
+                self.out += count;
+                self.most_out = self.most_out.max(self.out);
+                let lease = |lease| RemoteLease {
+                    lease,
+                    case: case("a"),
+                    keep_output: false,
+                };
+                let leases: Vec<_> = (self.next..self.next + count).map(lease).collect();
+                self.next += count;
+                for leases in leases.chunks(MAX_LEASES) {
+                    self.at(
+                        self.latency,
+                        Event::Said(WorkMessage::Assign(leases.to_vec())),
+                    );
+                }
+            }
+        }
+
+        /// Runs this many tests. Returns the seconds until the client knows the result of the last one.
+        fn run(&mut self, tests: u64) -> f64 {
+            self.left = tests;
+            self.input(Input::Said(WorkMessage::Packet(
+                packet().sign(&key(1)).unwrap().into(),
+            )));
+            while self.left > 0 || self.out > 0 || self.next == 0 {
+                let Some(Reverse((now, order))) = self.events.pop() else {
+                    panic!("nothing happens any more")
+                };
+                self.now = now;
+                match self.what.remove(&order) {
+                    Some(Event::Said(message)) => self.input(Input::Said(message)),
+                    Some(Event::Heard(message)) => self.heard(message),
+                    Some(Event::Ended(lease)) => self.ended(*lease),
+                    Some(Event::Time) | None => self.input(Input::Time),
+                }
+            }
+            self.now.as_secs_f64()
+        }
+    }
+
+    /// Regression: news waited for 50 ms while only ten leases were out, so that 2000 such tests took 8.7 s.
+    #[test]
+    fn short_tests_do_not_wait_for_their_client() {
+        for (latency, limit) in [(0.1, 1.05), (1.0, 1.1), (10.0, 1.3), (50.0, 2.0)] {
+            let latency = Duration::from_secs_f64(latency / 1000.0);
+            let mut run = Loop::new(4, Duration::from_millis(1), latency);
+            let took = run.run(4000);
+            println!(
+                "{latency:?}: {took:.3} s of 1 s, {} messages, {} leases",
+                run.messages, run.most_out
+            );
+            assert!(took < limit, "{latency:?}: {took} s");
+            assert!(run.messages < 400, "{} messages", run.messages);
+        }
+    }
+
+    #[test]
+    fn longer_tests_need_no_long_queue_and_slow_networks_do() {
+        let tenth = Duration::from_millis(100);
+        let second = Duration::from_secs(1);
+        let mut run = Loop::new(4, tenth, Duration::from_millis(1));
+        assert!(run.run(400) < 10.2);
+        assert_eq!(run.most_out, 12);
+        let mut run = Loop::new(4, tenth, Duration::from_millis(250));
+        assert!(run.run(400) < 12.5);
+        assert!(
+            run.most_out < 4 + 40 + 1,
+            "no more than a second's work waits: {}",
+            run.most_out
+        );
+        let mut run = Loop::new(4, second, Duration::from_millis(1));
+        run.run(40);
+        assert_eq!(run.most_out, 12);
+    }
+
+    #[test]
+    fn small_changes_of_credit_are_not_sent() {
+        let mut pace = Pace::default();
+        assert_eq!(pace.credit(2, 0), 10);
+        for _ in 0..ENOUGH {
+            pace.took(Duration::from_millis(1));
+        }
+        let credit = pace.credit(2, 10);
+        assert_eq!(credit, 102);
+        pace.took(Duration::from_micros(900));
+        assert_eq!(pace.credit(2, credit), credit);
+        for _ in 0..1000 {
+            pace.took(Duration::from_secs(1));
+        }
+        assert_eq!(pace.credit(2, credit), 10);
+        assert_eq!(
+            Pace {
+                length: 0.0,
+                samples: ENOUGH,
+                starved: 10
+            }
+            .credit(1000, 10),
+            MAX_CREDIT as u32
+        );
+    }
+}

@@ -9,35 +9,138 @@
 //! A message that the client may not send in the current state is answered by a refusal that names it, and the session
 //! ends.
 
-mod drain;
-mod effect;
-
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 use std::time::{Duration, Instant};
 
+use actix::Message;
 use flotilla_execution::executor::LeaseResult;
-use flotilla_messages::inputs::Digest;
+use flotilla_messages::inputs::{Digest, Pack};
+use flotilla_messages::packet::WorkPacket;
 use flotilla_messages::port::activity::{JobStage, TestTally};
 use flotilla_messages::port::local::Exclusion;
 use flotilla_messages::port::work::{
-    JudgedRun, MAX_NEWS, MAX_WANTED, NEWS_BYTES, NEWS_WAIT, RemoteEnding, RemoteLease, RemoteNews,
-    Share, WorkMessage,
+    DRAINED, JudgedRun, MAX_NEWS, MAX_WANTED, NEWS_BYTES, NEWS_WAIT, RemoteEnding, RemoteLease,
+    RemoteNews, Share, WorkMessage,
 };
-use flotilla_messages::{Outcome, TestName};
+use flotilla_messages::ticket::Ticket;
+use flotilla_messages::{Fingerprint, Outcome, TestCase, TestName};
 
+use super::NO_TICKET;
 use super::admission::{AdmissionPolicy, admit, confined};
-use super::messages::NO_TICKET;
+use super::fetch::{Referral, Referrals};
 use super::pace::Pace;
-use super::patience::Patience;
-use super::referrals::{Referral, Referrals};
+use super::settings::Patience;
 use super::sharing::{Allotment, Demand};
-
-pub use self::effect::{Effect, Input};
 
 /// The maximum number of rounds of surveys and blobs. A tree has at most 64 levels, and damaged blobs are requested
 /// again.
 const MAX_ROUNDS: u32 = 200;
+
+/// An input of a session, and a message to its actor.
+#[derive(Debug, Message)]
+#[rtype(result = "()")]
+pub enum Input {
+    /// The client sent a message, and is still trusted.
+    Said(WorkMessage),
+    /// The blobs that the survey found missing; empty: all are present.
+    Surveyed(Vec<Digest>),
+    /// The survey has found an empty store.
+    LacksAll,
+    /// After [`Self::LacksAll`], the tree has turned out to have these large files.
+    AlsoLacks(Vec<Digest>),
+    /// A pack is stored.
+    Stored {
+        /// Number of wanted blobs still to come.
+        left: usize,
+    },
+    /// A fetch from another peer has ended.
+    Fetched {
+        /// Number of wanted blobs still to come, including `missing`.
+        left: usize,
+        /// Blobs that the other peer was to send and did not.
+        missing: Vec<Digest>,
+    },
+    /// The workspace is laid out, the pool is running, and the probe has succeeded.
+    Prepared,
+    /// The workspace cannot be laid out, because blobs have disappeared from the store or are damaged.
+    Lacking,
+    /// Something necessary does not work. Reads well after "cannot work for you: ".
+    Broken(String),
+    /// The job process died while it had tests, for this reason.
+    JobDied(String),
+    /// A test's process is about to start.
+    Started {
+        /// The client's number of the lease.
+        lease: u64,
+        /// The test's suite, name and variant.
+        name: TestName,
+    },
+    /// The pool has finished a lease.
+    Finished {
+        /// The client's number of the lease.
+        lease: u64,
+        /// How the lease ended.
+        ending: LeaseResult,
+    },
+    /// The pool has given back a lease that it had not begun.
+    Recalled {
+        /// The client's number of the lease.
+        lease: u64,
+        /// Its test.
+        case: Box<TestCase>,
+    },
+    /// Whether this machine drains.
+    Drain(bool),
+    /// A decision about this job's part of the machine.
+    Allotted(Allotment),
+    /// Whether other clients wait.
+    Others(bool),
+    /// Time has passed, see [`Session::deadline`].
+    Time,
+    /// The client may no longer be served, for this reason.
+    Refuse(String),
+    /// This daemon ends, or has no room at present, for this reason. The client may come back.
+    Stop(String),
+    /// The link has ended, for this reason.
+    LinkEnded(String),
+}
+
+/// An action for the actor.
+#[derive(Debug, PartialEq)]
+pub enum Effect {
+    /// Send a message to the client.
+    Send(WorkMessage),
+    /// The packet is accepted: it describes the job. A survey of the inputs follows.
+    Admitted(Box<WorkPacket>),
+    /// Find out which inputs are missing.
+    Survey,
+    /// Store this pack, provided that all its blobs were requested.
+    Store(Pack),
+    /// Fetch blobs from another peer.
+    Fetch {
+        /// The digests of the blobs.
+        blobs: Vec<Digest>,
+        /// The key of the peer that has the blobs.
+        holder: Fingerprint,
+        /// The client's permission, to be shown there.
+        ticket: Ticket,
+    },
+    /// Prepare everything for the first lease.
+    Prepare,
+    /// Report to those who share the slots.
+    Demand(Demand),
+    /// Run this lease.
+    Run(Box<RemoteLease>),
+    /// End these leases, unless they have already ended.
+    Withdraw(Vec<u64>),
+    /// Take back from the pool the leases that it has not begun.
+    Recall,
+    /// Close the link in order.
+    Close(String),
+    /// The session has ended. The reason reads well after "ended: ". Nothing follows.
+    Over(String),
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SessionState {
@@ -90,7 +193,7 @@ pub struct Session {
     max_heavy: u16,
     /// The credit that was sent last, and the highest that was ever sent.
     credit: u32,
-    most_credit: u32,
+    max_credit: u32,
     /// All leases that have not been answered, by the client's numbers.
     out: BTreeMap<u64, LeasedOut>,
     /// Those of them that the pool does not have yet.
@@ -116,7 +219,7 @@ struct Batch {
 }
 
 impl Session {
-    /// Creates the session of the client that is served next. `slots` is the number of job slots for all clients.
+    /// Creates the session of the client that is served next. `slots` is the number of slots for all clients.
     pub fn new(now: Instant, policy: AdmissionPolicy, patience: Patience, slots: u16) -> Self {
         Self {
             policy,
@@ -133,7 +236,7 @@ impl Session {
             tests: 0,
             max_heavy: 1,
             credit: 0,
-            most_credit: 0,
+            max_credit: 0,
             out: BTreeMap::new(),
             queue: VecDeque::new(),
             running: 0,
@@ -262,7 +365,8 @@ impl Session {
 
     fn message(&mut self, now: Instant, message: WorkMessage, effects: &mut Vec<Effect>) {
         if !message.is_within_limits() {
-            return self.refuse("a message with too many entries".into(), effects);
+            self.refuse("a message with too many entries".into(), effects);
+            return;
         }
         match (message, self.state) {
             (WorkMessage::Packet(bytes), SessionState::Asked) => {
@@ -273,7 +377,7 @@ impl Session {
                         effects.push(Effect::Admitted(Box::new(packet)));
                         self.survey(effects);
                     }
-                    Err(reason) => self.refuse(reason, effects),
+                    Err(error) => self.refuse(error.to_string(), effects),
                 }
             }
             (WorkMessage::Packet(_), _) => self.refuse("a second work packet".into(), effects),
@@ -291,6 +395,7 @@ impl Session {
                 SessionState::Receiving,
             ) => match self.referrals.refer(&blobs) {
                 Referral::Followed => {
+                    log::debug!("fetching {} blobs from {holder}", blobs.len());
                     self.until = None;
                     effects.push(Effect::Fetch {
                         blobs,
@@ -298,7 +403,10 @@ impl Session {
                         ticket,
                     });
                 }
-                Referral::Declined => effects.push(Effect::Send(WorkMessage::Want(blobs))),
+                Referral::Declined => {
+                    log::debug!("not fetching from {holder}: the job has used up its fetches");
+                    effects.push(Effect::Send(WorkMessage::Want(blobs)));
+                }
                 Referral::Refused(reason) => self.refuse(reason.into(), effects),
             },
             (WorkMessage::Elsewhere { .. }, _) => {
@@ -347,7 +455,8 @@ impl Session {
         self.rounds += 1;
         self.until = None;
         if self.rounds > MAX_ROUNDS {
-            return self.refuse("the inputs are still incomplete".into(), effects);
+            self.refuse("the inputs are still incomplete".into(), effects);
+            return;
         }
         self.state = SessionState::Surveying;
         effects.push(Effect::Survey);
@@ -372,7 +481,7 @@ impl Session {
         effects.extend(wants);
     }
 
-    /// Returns the most job slots that this client can have: it gets those that others do not use.
+    /// Returns the most slots that this client can have: it gets those that others do not use.
     fn slots(&self) -> u16 {
         self.share.slots
     }
@@ -385,28 +494,34 @@ impl Session {
             self.pace.credit(self.slots(), before)
         };
         if credit != self.credit {
+            log::debug!("{} may have {credit} leases", self.policy.client);
             self.credit = credit;
-            self.most_credit = self.most_credit.max(credit);
+            self.max_credit = self.max_credit.max(credit);
             effects.push(Effect::Send(WorkMessage::Ready { credit }));
         }
     }
 
     fn assign(&mut self, now: Instant, leases: Vec<RemoteLease>, effects: &mut Vec<Effect>) {
         // The client may have assigned leases before it received a lower credit.
-        if self.out.len() + leases.len() > self.most_credit as usize {
-            return self.refuse(
-                format!("more than {} leases at a time", self.most_credit),
+        if self.out.len() + leases.len() > self.max_credit as usize {
+            self.refuse(
+                format!("more than {} leases at a time", self.max_credit),
                 effects,
             );
+            return;
         }
-        // Not for the first leases, before which no slot could wait.
+        // Leases that find a slot idle came too late, so the credit was too small. That does not hold for
+        // the first ones.
         if self.done.ran > 0 && self.waiting() == 0 && self.running < self.slots() {
             self.pace.starved();
         }
+        // Every lease is entered into `out`, even one that is refused, so that it gets exactly one answer.
+        // It starts only when `Sharing` allots it a slot, and waits in `queue` until then.
         for mut lease in leases {
             let number = lease.lease;
             if self.out.contains_key(&number) {
-                return self.refuse(format!("lease {number} twice"), effects);
+                self.refuse(format!("lease {number} twice"), effects);
+                return;
             }
             let is_cut = self.patience.cut(&mut lease.case);
             let out = LeasedOut {
@@ -425,7 +540,9 @@ impl Session {
                     )));
                     self.queue.push_back(lease);
                 }
-                Err(reason) => {
+                Err(error) => {
+                    log::debug!("refusing lease {number}: {error}");
+                    let reason = error.to_string();
                     let ending = RemoteEnding::Failed {
                         outcome: Outcome::Fail,
                         reason,
@@ -467,11 +584,9 @@ impl Session {
             Allotment::Start(number) => {
                 // A lease that is not there was answered in the meantime, which frees its slot.
                 let at = self.queue.iter().position(|lease| lease.lease == number);
-                effects.extend(
-                    at.and_then(|at| self.queue.remove(at))
-                        .map(Box::new)
-                        .map(Effect::Run),
-                );
+                if let Some(lease) = at.and_then(|at| self.queue.remove(at)) {
+                    effects.push(Effect::Run(Box::new(lease)));
+                }
             }
             Allotment::Recall => effects.push(Effect::Recall),
             Allotment::Share(share) => {
@@ -512,7 +627,8 @@ impl Session {
             if out.is_cut && judged.run.output.timed_out {
                 let seconds = self.patience.test.as_secs();
                 let reason = format!("the test took more than {seconds} s (work.max-test-seconds)");
-                return self.answer(now, lease, RemoteEnding::Unable { reason }, effects);
+                self.answer(now, lease, RemoteEnding::Unable { reason }, effects);
+                return;
             }
             // The job process reports a start a little late.
             let latest = now
@@ -613,7 +729,10 @@ impl Session {
                 SessionState::Asked => "no work packet was received",
                 SessionState::Receiving => "no blobs were received",
                 // No refusal: the client may need this machine later, so it should queue again.
-                _ => return self.close("nothing was assigned while others waited".into(), effects),
+                _ => {
+                    self.close("nothing was assigned while others waited".into(), effects);
+                    return;
+                }
             };
             self.refuse(format!("{what} in time"), effects);
         }
@@ -655,3 +774,52 @@ impl Session {
         effects.push(Effect::Over(reason));
     }
 }
+
+// On a machine that drains, running tests end as usual, and the client gets all others back.
+impl Session {
+    /// Begins or ends draining.
+    fn drain(&mut self, on: bool, effects: &mut Vec<Effect>) {
+        if mem::replace(&mut self.draining, on) == on || self.state != SessionState::Working {
+            return;
+        }
+        if on {
+            effects.extend([Effect::Recall, Effect::Send(WorkMessage::Draining)]);
+        }
+        self.tell_credit(0, effects);
+    }
+
+    /// Lets a lease that the pool has given back wait here again.
+    fn recalled(&mut self, now: Instant, lease: u64, case: TestCase, effects: &mut Vec<Effect>) {
+        let Some(out) = self.out.get(&lease) else {
+            return;
+        };
+        if out.withdrawn {
+            self.answer(now, lease, RemoteEnding::Withdrawn, effects);
+            return;
+        }
+        self.queue.push_front(RemoteLease {
+            lease,
+            case,
+            keep_output: out.keep_output,
+        });
+        effects.push(Effect::Demand(Demand::Recalled(lease)));
+    }
+
+    /// While draining, returns the leases that wait, and ends the session after the last result.
+    fn return_leases(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        if !self.draining || self.is_over() {
+            return;
+        }
+        for lease in mem::take(&mut self.queue) {
+            self.answer(now, lease.lease, RemoteEnding::Withdrawn, effects);
+        }
+        // A client accepts returned leases only while its credit is 0.
+        self.flush(effects);
+        if self.out.is_empty() {
+            self.close(DRAINED.into(), effects);
+        }
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests;

@@ -1,6 +1,6 @@
 //! Decides which lease of which job starts next: a state machine without clock, link or actor.
 //!
-//! A free job slot goes to the job that has the fewest. Among equals, jobs take turns by the time that their tests have
+//! A free slot goes to the job that has the fewest. Among equals, jobs take turns by the time that their tests have
 //! had, so that long tests gain nothing; within a turn, the job that will end first goes first. A running test is never
 //! interrupted.
 //!
@@ -16,11 +16,10 @@ use flotilla_messages::port::work::Share;
 use flotilla_net::link::LinkId;
 
 use super::pace::least;
-use super::permit_line::{Party, PermitLine};
 
 /// How many times a local pool's queue the job process of a lone job gets, if the credit allows.
 const POOL_QUEUES: usize = 5;
-/// The time in job slots that a job has in one turn. What it takes beyond that counts against its next turns.
+/// The time in slots that a job has in one turn. What it takes beyond that counts against its next turns.
 const TURN: Duration = Duration::from_millis(100);
 
 /// What a session reports about its job. Leases have the client's numbers.
@@ -54,13 +53,13 @@ pub enum Input {
     Job(LinkId, Demand),
     /// No process of this job is left.
     JobEnded(LinkId),
-    /// This machine's own user has claimed this many job slots.
+    /// This machine's own user has claimed this many slots.
     Claimed(u16),
     /// All tests of the local runner with this link that have a permit or wait for one.
     Local(LinkId, Vec<(u64, Exclusion)>),
 }
 
-/// The job slots of this machine, and the jobs that are ready for tests.
+/// The slots of this machine, and the jobs that are ready for tests.
 #[derive(Debug)]
 pub struct Sharing {
     slots: u16,
@@ -80,15 +79,15 @@ pub struct Sharing {
 struct Sharer {
     /// Leases that need a permit, and are not in the line for it yet.
     excluding: VecDeque<(u64, Exclusion)>,
-    /// Leases that need only a job slot.
+    /// Leases that need only a slot.
     waiting: VecDeque<u64>,
     /// Leases that the job process has.
     held: BTreeSet<u64>,
     /// Whether the job process was given a queue since the last recall.
     has_queue: bool,
-    /// How far it has got through the turns.
+    /// How far the job has got through the turns.
     position: Duration,
-    /// Its time in job slots, the leases that have ended there, and the tests of its whole run.
+    /// The job's time in slots, the leases that have ended there, and the tests of its whole run.
     spent: Duration,
     ended: u64,
     tests: u64,
@@ -120,15 +119,14 @@ impl Sharer {
 }
 
 impl Sharing {
-    /// Creates the state of a machine with this many job slots. `isolated`: each job has a network namespace.
+    /// Creates the state of a machine with this many slots. `isolated`: each job has a network namespace.
     pub fn new(slots: u16, isolated: bool) -> Self {
-        let (jobs, line) = Default::default();
         Self {
             slots: slots.max(1),
             claimed: 0,
             isolated,
-            jobs,
-            line,
+            jobs: BTreeMap::new(),
+            line: PermitLine::default(),
             turn: 0,
             counted: None,
         }
@@ -146,7 +144,7 @@ impl Sharing {
     /// Returns the tests of a local runner that may run.
     pub fn permits(&self, link: LinkId) -> Vec<u64> {
         self.line
-            .of(Party::Local(link))
+            .tests_of(Party::Local(link))
             .filter_map(|(test, permitted)| permitted.then_some(test))
             .collect()
     }
@@ -167,13 +165,14 @@ impl Sharing {
                 self.line.leave(party, |test| {
                     tests.iter().all(|(listed, _)| *listed != test)
                 });
-                tests
-                    .into_iter()
-                    .for_each(|(test, exclusion)| self.line.enter(party, test, exclusion));
+                for (test, exclusion) in tests {
+                    self.line.enter(party, test, exclusion);
+                }
             }
         }
         let share = self.share();
         if share != before {
+            log::debug!("{} jobs share {} slots", share.clients, share.slots);
             effects.extend(
                 self.jobs
                     .keys()
@@ -229,8 +228,10 @@ impl Sharing {
             Demand::Ready(_) => {}
             Demand::Waits(lease, None) => job.waiting.push_back(lease),
             Demand::Waits(lease, Some(mut exclusion)) => {
-                exclusion.group.take_if(|_| self.isolated);
-                exclusion.serial &= !self.isolated;
+                if self.isolated {
+                    exclusion.group = None;
+                    exclusion.serial = false;
+                }
                 job.excluding.push_back((lease, exclusion));
             }
             Demand::Recalled(lease) => {
@@ -249,28 +250,34 @@ impl Sharing {
             }
         }
         // No more than could run, so that one client cannot fill the line.
-        while self.line.of(party).count() < self.slots.into()
+        while self.line.tests_of(party).count() < self.slots.into()
             && let Some((lease, exclusion)) = job.excluding.pop_front()
         {
             self.line.enter(party, lease, exclusion);
         }
     }
 
-    /// Gives out the free job slots.
+    /// Gives out the free slots.
     fn allot(&mut self, effects: &mut Vec<(LinkId, Allotment)>) {
+        // A job that is alone gets far more leases than there are slots, so that its job process never
+        // waits for the next one. As soon as it is not alone, that queue is taken back.
         let is_alone = self.claimed == 0 && !self.is_contended();
-        let most = if is_alone {
+        let max_held = if is_alone {
             POOL_QUEUES * least(self.slots) as usize
         } else {
             self.share().slots.into()
         };
         for (link, job) in &mut self.jobs {
             if !is_alone && mem::take(&mut job.has_queue) {
+                log::debug!("recalling the queue of the job on {link:?}");
                 effects.push((*link, Allotment::Recall));
             }
         }
+
+        // Recalled leases count as held until they are back, so no slot is given out twice. Each free
+        // slot goes to the job with the fewest, then the earliest turn, then the least time left.
         let held: usize = self.jobs.values().map(|job| job.held.len()).sum();
-        for _ in held..most {
+        for _ in held..max_held {
             let wanting = self
                 .jobs
                 .iter_mut()
@@ -284,14 +291,352 @@ impl Sharing {
             job.has_queue |= job.held.len() > self.slots.into();
             effects.push((*link, Allotment::Start(lease)));
             self.turn = job.turn();
-            // Turns cannot be saved up.
-            self.jobs
-                .values_mut()
-                .for_each(|job| job.position = job.position.max(TURN * self.turn));
+            // Turns cannot be saved up: a job that was idle must not shut the others out when it returns.
+            for job in self.jobs.values_mut() {
+                job.position = job.position.max(TURN * self.turn);
+            }
         }
     }
 }
 
+/// A run that uses this machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Party {
+    /// A client, by its link to the Work port.
+    Client(LinkId),
+    /// A runner on this host, by its link to the Local port.
+    Local(LinkId),
+}
+
+#[derive(Debug)]
+struct InLine {
+    party: Party,
+    test: u64,
+    exclusion: Exclusion,
+    permitted: bool,
+}
+
+/// Keeps HEAVY tests, serial tests and the tests of a group apart, across all runs that use this machine.
+///
+/// Such tests stand in one line, in order of arrival, until they end. A test gets its permit when none
+/// of those before it is in its way, so that nobody waits for ever.
+#[derive(Debug, Default)]
+struct PermitLine(Vec<InLine>);
+
+impl PermitLine {
+    /// Adds a test, unless it is in the line.
+    fn enter(&mut self, party: Party, test: u64, exclusion: Exclusion) {
+        if self.tests_of(party).all(|(other, _)| other != test) {
+            self.0.push(InLine {
+                party,
+                test,
+                exclusion,
+                permitted: false,
+            });
+        }
+    }
+
+    /// Removes those tests of a party that have ended.
+    fn leave(&mut self, party: Party, has_ended: impl Fn(u64) -> bool) {
+        self.0
+            .retain(|entry| entry.party != party || !has_ended(entry.test));
+    }
+
+    /// Returns the tests of a party, and whether each has its permit.
+    fn tests_of(&self, party: Party) -> impl Iterator<Item = (u64, bool)> {
+        self.0
+            .iter()
+            .filter(move |entry| entry.party == party)
+            .map(|entry| (entry.test, entry.permitted))
+    }
+
+    /// Gives out the permits that are due, and returns their tests.
+    fn permit(&mut self) -> Vec<(Party, u64)> {
+        let mut heavy = 0;
+        let mut max_allowed = u16::MAX;
+        let mut groups = BTreeSet::new();
+        let mut new = Vec::new();
+        let mut has_serial = false;
+        for InLine {
+            party,
+            test,
+            exclusion,
+            permitted,
+        } in &mut self.0
+        {
+            // A test counts against those behind it whether or not it has a permit yet. Otherwise a stream of
+            // later tests could keep it waiting.
+            let mut is_free = true;
+            if let Some(group) = exclusion.group.as_deref() {
+                is_free &= groups.insert(group);
+            }
+            if exclusion.serial {
+                is_free &= !has_serial;
+                has_serial = true;
+            }
+            if let Some(allowed) = exclusion.max_heavy {
+                // The strictest run decides.
+                max_allowed = max_allowed.min(allowed.max(1));
+                heavy += 1;
+                is_free &= heavy <= usize::from(max_allowed);
+            }
+            if is_free && !*permitted {
+                *permitted = true;
+                new.push((*party, *test));
+            }
+        }
+        new
+    }
+}
+
 #[cfg(test)]
-#[path = "sharing_tests.rs"]
-mod tests;
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// A run. Times are in milliseconds.
+    #[derive(Clone, Debug, Default)]
+    struct Run {
+        begins: u64,
+        tests: u64,
+        length: u64,
+        exclusion: Option<Exclusion>,
+        /// The leases that wait in its job process, and those that run, with their ends.
+        queue: VecDeque<u64>,
+        running: Vec<(u64, u64)>,
+        /// When its results came, from its beginning.
+        results: Vec<u64>,
+    }
+
+    fn run(begins: u64, tests: u64, length: u64) -> Run {
+        Run {
+            begins,
+            tests,
+            length,
+            ..Run::default()
+        }
+    }
+
+    fn link(number: usize) -> LinkId {
+        LinkId::Accepted(number as u64)
+    }
+
+    fn take(sharing: &mut Sharing, input: Input) -> Vec<Allotment> {
+        let mut effects = Vec::new();
+        sharing.handle(Instant::now(), input, &mut effects);
+        effects
+            .into_iter()
+            .map(|(_, allotment)| allotment)
+            .collect()
+    }
+
+    /// Returns the times of the results of each run. Checks at each moment what runs together.
+    fn simulate(slots: u16, mut runs: Vec<Run>) -> Vec<Vec<u64>> {
+        let mut sharing = Sharing::new(slots, false);
+        let zero = Instant::now();
+        let mut next = Some(0);
+        while let Some(now) = next {
+            let mut demands = VecDeque::new();
+            for (number, run) in runs.iter_mut().enumerate() {
+                if run.begins == now {
+                    demands.push_back((number, Demand::Ready(run.tests)));
+                    demands.extend(
+                        (0..run.tests)
+                            .map(|lease| (number, Demand::Waits(lease, run.exclusion.clone()))),
+                    );
+                }
+                for (lease, _) in run.running.extract_if(.., |(_, end)| *end == now) {
+                    run.results.push(now - run.begins);
+                    demands.push_back((number, Demand::Ended(lease)));
+                }
+            }
+            while let Some((number, demand)) = demands.pop_front() {
+                let mut effects = Vec::new();
+                sharing.handle(
+                    zero + Duration::from_millis(now),
+                    Input::Job(link(number), demand),
+                    &mut effects,
+                );
+                for (to, allotment) in effects {
+                    let to = (0..).find(|number| link(*number) == to).unwrap();
+                    match allotment {
+                        Allotment::Start(lease) => runs[to].queue.push_back(lease),
+                        Allotment::Recall => {
+                            demands.extend(
+                                runs[to]
+                                    .queue
+                                    .drain(..)
+                                    .map(|lease| (to, Demand::Recalled(lease))),
+                            );
+                        }
+                        Allotment::Share(_) => {}
+                    }
+                }
+            }
+            for run in &mut runs {
+                let count = run.queue.len().min(usize::from(slots) - run.running.len());
+                run.running.extend(
+                    run.queue
+                        .drain(..count)
+                        .map(|lease| (lease, now + run.length)),
+                );
+            }
+            check(slots.into(), &runs, now);
+            let times = runs
+                .iter()
+                .flat_map(|run| run.running.iter().map(|(_, end)| *end).chain([run.begins]));
+            next = times.filter(|time| *time > now).min();
+        }
+        assert!(
+            runs.iter().all(|run| run.results.len() as u64 == run.tests),
+            "each test runs once"
+        );
+        runs.into_iter().map(|run| run.results).collect()
+    }
+
+    fn check(slots: usize, runs: &[Run], now: u64) {
+        let running: Vec<_> = runs
+            .iter()
+            .flat_map(|run| run.running.iter().map(|_| &run.exclusion))
+            .collect();
+        let waits = |run: &Run| {
+            run.begins <= now && run.results.len() + run.running.len() < run.tests as usize
+        };
+        assert!(running.len() <= slots);
+        assert!(
+            running.len() == slots || !runs.iter().any(|run| run.exclusion.is_none() && waits(run)),
+            "a slot idles"
+        );
+        let exclusions = || running.iter().copied().flatten();
+        let heavy: Vec<_> = exclusions()
+            .filter_map(|exclusion| exclusion.max_heavy)
+            .collect();
+        assert!(heavy.iter().all(|most| heavy.len() <= usize::from(*most)));
+        let mut groups = BTreeSet::new();
+        assert!(
+            exclusions()
+                .flat_map(|exclusion| &exclusion.group)
+                .all(|group| groups.insert(group))
+        );
+    }
+
+    /// Regression: it waited for the whole long run.
+    #[test]
+    fn a_short_run_gets_half_of_the_machine_however_long_the_other_tests_are() {
+        for (slots, length) in [(2, 200), (1, 200), (1, 1000), (3, 200)] {
+            let results = simulate(slots, vec![run(0, 300, length), run(2050, 30, 100)]);
+            let twice_alone = 6000 / u64::from(slots);
+            assert!(
+                results[1][29].abs_diff(twice_alone) <= 2 * length,
+                "{slots}, {length}: {:?}",
+                results[1]
+            );
+        }
+    }
+
+    #[test]
+    fn more_jobs_than_slots_take_turns() {
+        for results in simulate(2, (0..8).map(|number| run(number, 20, 200)).collect()) {
+            assert!(results[0] <= 1000 && results[19] >= 14_000, "{results:?}");
+        }
+    }
+
+    #[test]
+    fn the_shorter_job_goes_first_within_a_turn() {
+        let results = simulate(1, vec![run(0, 1, 10), run(1, 100, 10), run(1, 5, 10)]);
+        assert!(results[2][4] < results[1][1], "{results:?}");
+    }
+
+    #[test]
+    fn a_stream_of_new_jobs_starves_nobody() {
+        let new = (1..100).map(|number| run(number * 100 - 50, 1, 100));
+        assert!(simulate(1, [run(0, 5, 100)].into_iter().chain(new).collect())[0][4] < 5000);
+    }
+
+    #[test]
+    fn a_lone_job_has_a_queue_until_somebody_else_needs_a_slot() {
+        for other in [
+            Input::Claimed(1),
+            Input::Job(link(1), Demand::Waits(0, None)),
+        ] {
+            let mut sharing = Sharing::new(2, true);
+            (0..2)
+                .for_each(|job| drop(take(&mut sharing, Input::Job(link(job), Demand::Ready(0)))));
+            for lease in 0..50 {
+                assert_eq!(
+                    take(
+                        &mut sharing,
+                        Input::Job(link(0), Demand::Waits(lease, None))
+                    ),
+                    [Allotment::Start(lease)]
+                );
+            }
+            assert_eq!(take(&mut sharing, other).last(), Some(&Allotment::Recall));
+        }
+    }
+
+    #[test]
+    fn a_network_namespace_frees_groups_and_serial_tests_from_the_local_run_but_not_heavy_tests() {
+        let group = Exclusion {
+            group: Some("db".into()),
+            ..Exclusion::default()
+        };
+        let heavy = Exclusion {
+            max_heavy: Some(1),
+            ..Exclusion::default()
+        };
+        let serial = Exclusion {
+            serial: true,
+            ..Exclusion::default()
+        };
+        for (exclusion, isolated, waits) in [
+            (&group, false, true),
+            (&group, true, false),
+            (&heavy, true, true),
+            (&serial, false, true),
+            (&serial, true, false),
+        ] {
+            let mut sharing = Sharing::new(2, isolated);
+            take(&mut sharing, Input::Job(link(0), Demand::Ready(0)));
+            take(
+                &mut sharing,
+                Input::Local(link(0), vec![(1, exclusion.clone())]),
+            );
+            let lease = Input::Job(link(0), Demand::Waits(7, Some(exclusion.clone())));
+            assert_eq!(take(&mut sharing, lease).is_empty(), waits);
+            let next = Input::Local(link(0), vec![(2, exclusion.clone())]);
+            assert_eq!(take(&mut sharing, next) == [Allotment::Start(7)], waits);
+            assert_eq!(sharing.permits(link(0)).is_empty(), waits);
+            take(&mut sharing, Input::JobEnded(link(0)));
+            assert_eq!(sharing.permits(link(0)), [2]);
+        }
+    }
+
+    fn any_run() -> impl Strategy<Value = Run> {
+        let group = prop::sample::select(vec![None, Some("a".to_owned()), Some("b".to_owned())]);
+        let exclusion =
+            (prop::option::of(1..4_u16), group).prop_map(|(max_heavy, group)| Exclusion {
+                max_heavy,
+                group,
+                serial: false,
+            });
+        (
+            0..900_u64,
+            1..15_u64,
+            1..300_u64,
+            prop::option::of(exclusion),
+        )
+            .prop_map(|(begins, tests, length, exclusion)| Run {
+                exclusion,
+                ..run(begins, tests, length)
+            })
+    }
+
+    proptest! {
+        #[test]
+        fn all_tests_run_and_never_too_many_together(slots in 1..5_u16, runs in prop::collection::vec(any_run(), 1..6)) {
+            simulate(slots, runs);
+        }
+    }
+}

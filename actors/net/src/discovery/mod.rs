@@ -12,17 +12,414 @@
 //! datagrams fills bounded queues, and dropped datagrams are counted. The flood never reaches the arbiter that serves
 //! links faster than the arbiter can process it.
 
-mod actor;
-mod interfaces;
+use std::io;
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, MessageResult, Recipient};
+use ed25519_dalek::SigningKey;
+use flotilla_messages::{DatagramKind, Fingerprint, Label, MachineName, Presence};
+use flotilla_runtime::reactor_now;
+use flotilla_runtime::shell::{Timed, Timer};
+
+use self::udp_thread::{Received, SharedCounters, UdpThread};
+use crate::membership::{
+    Counters, Destination, Effect, Input, LinkFeedback, MembershipCore, Peer, Settings, Why,
+};
+
 mod sockets;
 #[cfg(test)]
 mod tests;
 mod udp_thread;
 
-pub use actor::{
-    AddStaticPeer, Announced, Census, Discovery, DiscoveryError, DiscoverySetup, GetCensus,
-    LinkFeedback, Notice, OwnState, StopDiscovery,
-};
-pub use interfaces::Interfaces;
+pub use sockets::Interfaces;
 pub use sockets::Network;
 pub use udp_thread::DatagramCounters;
+
+/// Maximum number of good datagrams that may wait for the actor; further ones are dropped and counted.
+const MAILBOX: usize = 512;
+/// Delay before [`Notice::Missed`] is sent after the receiver of notices had no room.
+const TELL_AGAIN: Duration = Duration::from_secs(1);
+
+/// Announced properties of this host that may change.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Message)]
+#[rtype(result = "()")]
+pub struct OwnState {
+    /// The number of tests that this host runs at a time.
+    pub slots: u16,
+    /// The serial of this host's newest trust statement.
+    pub serial: u64,
+    /// Whether `peerd pair` runs on this host.
+    pub pairing: bool,
+}
+
+impl OwnState {
+    /// Returns the state of a machine with this many slots that has just started.
+    pub fn new(slots: u16) -> Self {
+        Self {
+            slots,
+            ..Self::default()
+        }
+    }
+}
+
+/// Announced properties of this host that stay the same while it runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Announced {
+    /// The number of this start, see [`Presence::boot`]: larger at every start.
+    pub boot: u64,
+    /// The oldest and the newest supported protocol version, see [`Presence::protocol`].
+    pub protocol: (u16, u16),
+    /// The TCP port for work, served by the WorkHandler.
+    pub work_port: u16,
+    /// The TCP port for status, served by the StatusHandler.
+    pub status_port: u16,
+    /// This host's name.
+    pub name: MachineName,
+}
+
+/// Inputs for starting [`Discovery`].
+pub struct DiscoverySetup {
+    /// This host's identity; it signs every datagram.
+    pub key: SigningKey,
+    /// The announced properties that stay the same.
+    pub announced: Announced,
+    /// The initial values of the properties that may change.
+    pub state: OwnState,
+    /// The port, groups and interfaces that the peers share.
+    pub network: Network,
+    /// Addresses of peers to which announcements are also sent by unicast.
+    pub static_peers: Vec<SocketAddr>,
+    /// Maximum number of remembered peers.
+    pub capacity: usize,
+    /// The seed for random delays.
+    pub seed: u64,
+    /// The owner of the links. Notices are sent without waiting: if its mailbox is full, a dial counts as failed, and
+    /// all other notices are replaced by [`Notice::Missed`].
+    pub notices: Recipient<Notice>,
+}
+
+/// A notice to the owner of the links.
+#[derive(Clone, Debug, PartialEq, Eq, Message)]
+#[rtype(result = "()")]
+pub enum Notice {
+    /// Try to open a link to this peer, and answer with [`LinkFeedback`].
+    Dial(Peer),
+    /// A peer appeared or changed.
+    Updated(Peer),
+    /// A peer is no longer present.
+    Gone {
+        /// The key of the peer.
+        fingerprint: Fingerprint,
+        /// Why the peer is no longer listed.
+        why: Why,
+    },
+    /// A datagram with this host's key came from another start of a daemon. It may be a replay of an old one.
+    OwnKey {
+        /// The number of that start.
+        boot: u64,
+        /// Where that daemon's Status port would be.
+        address: SocketAddr,
+    },
+    /// Some notices were dropped for lack of room: [`GetCensus`] returns the current state.
+    Missed,
+    /// Discovery has stopped working, because its thread has ended.
+    Failed,
+}
+
+/// From now on, announcements are also sent to this UDP address by unicast.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "()")]
+pub struct AddStaticPeer(pub SocketAddr);
+
+/// Requests the list of peers.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Census")]
+pub struct GetCensus;
+
+/// The peers that are present, and counters of received datagrams.
+#[derive(Clone, Debug)]
+pub struct Census {
+    /// The peers, in order of fingerprint.
+    pub peers: Vec<Peer>,
+    /// Maximum number of remembered peers.
+    pub capacity: usize,
+    /// Counters of good datagrams that announced nothing new.
+    pub counters: Counters,
+    /// Counters of all datagrams.
+    pub heard: DatagramCounters,
+    /// This host's own UDP port.
+    pub unicast_port: u16,
+    /// The UDP port that all peers share.
+    pub shared_port: u16,
+}
+
+/// Says Goodbye to all peers and closes the sockets. Answered once Goodbye is sent.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "()")]
+pub struct StopDiscovery;
+
+/// Why discovery could not start.
+#[derive(Debug, thiserror::Error)]
+pub enum DiscoveryError {
+    /// The system provides no sockets, pipes or threads.
+    #[error("cannot open UDP sockets: {0}")]
+    Sockets(#[source] io::Error),
+}
+
+/// The actor that finds peers and announces this host to them.
+pub struct Discovery {
+    core: MembershipCore,
+    capacity: usize,
+    /// The thread that owns the sockets; `None` once this host has left.
+    udp_thread: Option<UdpThread>,
+    unicast_port: u16,
+    shared_port: u16,
+    heard: SharedCounters,
+    key: SigningKey,
+    announced: Announced,
+    state: OwnState,
+    sequence: u64,
+    notices: Recipient<Notice>,
+    timer: Timer,
+    missed: bool,
+}
+
+impl Discovery {
+    /// Starts discovery on the current arbiter, and the thread that reads the sockets.
+    ///
+    /// # Errors
+    /// [`DiscoveryError`] when this host's own sockets cannot be opened. An interface that cannot be used is only a
+    /// warning in the log, and is retried later.
+    pub fn start(setup: DiscoverySetup) -> Result<Addr<Self>, DiscoveryError> {
+        let DiscoverySetup {
+            key,
+            announced,
+            state,
+            network,
+            static_peers,
+            capacity,
+            seed,
+            notices,
+        } = setup;
+        let context = Context::new();
+        let received = context.address().recipient::<Received>();
+        let own_key = key.verifying_key();
+        let shared_port = network.port;
+        let deliver = move |datagram| received.try_send(datagram).is_ok();
+        let heard = SharedCounters::default();
+        let udp_thread = UdpThread::start(network, own_key, announced.boot, heard.clone(), deliver)
+            .map_err(DiscoveryError::Sockets)?;
+        let settings = Settings {
+            own: Fingerprint::of(&own_key),
+            static_peers,
+            capacity,
+        };
+        let core = MembershipCore::new(settings, reactor_now(), fastrand::Rng::with_seed(seed));
+        Ok(context.run(Self {
+            core,
+            capacity,
+            unicast_port: udp_thread.unicast_port,
+            shared_port,
+            udp_thread: Some(udp_thread),
+            heard,
+            key,
+            announced,
+            state,
+            sequence: 0,
+            notices,
+            timer: Timer::default(),
+            missed: false,
+        }))
+    }
+
+    fn input(&mut self, input: Input, context: &mut Context<Self>) {
+        let now = reactor_now();
+        let mut inputs = vec![input];
+        let mut effects = Vec::new();
+        while let Some(input) = inputs.pop() {
+            self.core.handle(now, input, &mut effects);
+            for effect in effects.drain(..) {
+                match effect {
+                    Effect::Send { to, kind, interval } => self.send(to, kind, interval, context),
+                    Effect::Dial(peer) => {
+                        let fingerprint = peer.fingerprint;
+                        // Every dial must be answered, also one that nobody has heard of.
+                        if !self.notify(Notice::Dial(peer), context) {
+                            inputs.push(Input::Link(LinkFeedback::DialFailed {
+                                fingerprint,
+                                hopeless: false,
+                            }));
+                        }
+                    }
+                    Effect::Updated(peer) => {
+                        self.notify(Notice::Updated(peer), context);
+                    }
+                    Effect::Gone { fingerprint, why } => {
+                        self.notify(Notice::Gone { fingerprint, why }, context);
+                    }
+                }
+            }
+        }
+        self.set_timer(context);
+    }
+
+    /// Sends a notice without waiting, because peers can cause any number of them. Returns whether there was room.
+    fn notify(&mut self, notice: Notice, context: &mut Context<Self>) -> bool {
+        let is_sent = self.notices.try_send(notice).is_ok();
+        if !is_sent && !self.missed {
+            self.missed = true;
+            context.run_later(TELL_AGAIN, |this, context| {
+                this.missed = false;
+                this.notify(Notice::Missed, context);
+            });
+        }
+        is_sent
+    }
+
+    fn send(
+        &mut self,
+        to: Destination,
+        kind: DatagramKind,
+        interval: u16,
+        context: &mut Context<Self>,
+    ) {
+        let Some(udp_thread) = &self.udp_thread else {
+            return;
+        };
+        self.sequence += 1;
+        let presence = Presence {
+            boot: self.announced.boot,
+            sequence: self.sequence,
+            interval,
+            protocol: self.announced.protocol,
+            work_port: self.announced.work_port,
+            status_port: self.announced.status_port,
+            unicast_port: udp_thread.unicast_port,
+            jobs: self.state.slots,
+            serial: self.state.serial,
+            label: Label {
+                name: self.announced.name,
+                pairing: self.state.pairing,
+            },
+        };
+        if udp_thread.send(to, presence.sign(kind, &self.key)).is_err() {
+            log::error!("the discovery thread has stopped; new peers will not be found");
+            self.udp_thread = None;
+            self.notify(Notice::Failed, context);
+        }
+    }
+}
+
+impl Timed for Discovery {
+    fn timer(&mut self) -> &mut Timer {
+        &mut self.timer
+    }
+
+    fn due(&self) -> Option<Instant> {
+        self.core.deadline()
+    }
+
+    fn on_time(&mut self, context: &mut Context<Self>) {
+        self.input(Input::Tick, context);
+    }
+}
+
+impl Actor for Discovery {
+    type Context = Context<Self>;
+
+    fn started(&mut self, context: &mut Self::Context) {
+        context.set_mailbox_capacity(MAILBOX);
+        self.set_timer(context);
+    }
+}
+
+impl Message for Received {
+    type Result = ();
+}
+
+impl Handler<Received> for Discovery {
+    type Result = ();
+
+    fn handle(
+        &mut self,
+        Received {
+            datagram,
+            from,
+            way,
+        }: Received,
+        context: &mut Self::Context,
+    ) {
+        if datagram.issuer == self.key.verifying_key().to_bytes() {
+            let mut address = from;
+            address.set_port(datagram.presence.status_port);
+            self.notify(
+                Notice::OwnKey {
+                    boot: datagram.presence.boot,
+                    address,
+                },
+                context,
+            );
+        }
+        self.input(
+            Input::Heard {
+                datagram,
+                from,
+                way,
+            },
+            context,
+        );
+    }
+}
+
+impl Handler<LinkFeedback> for Discovery {
+    type Result = ();
+
+    fn handle(&mut self, feedback: LinkFeedback, context: &mut Self::Context) {
+        self.input(Input::Link(feedback), context);
+    }
+}
+
+impl Handler<OwnState> for Discovery {
+    type Result = ();
+
+    fn handle(&mut self, state: OwnState, context: &mut Self::Context) {
+        if self.state != state {
+            self.state = state;
+            self.input(Input::OwnChanged, context);
+        }
+    }
+}
+
+impl Handler<AddStaticPeer> for Discovery {
+    type Result = ();
+
+    fn handle(&mut self, AddStaticPeer(address): AddStaticPeer, context: &mut Self::Context) {
+        self.input(Input::AddStaticPeer(address), context);
+    }
+}
+
+impl Handler<GetCensus> for Discovery {
+    type Result = MessageResult<GetCensus>;
+
+    fn handle(&mut self, _: GetCensus, _: &mut Self::Context) -> Self::Result {
+        MessageResult(Census {
+            peers: self.core.peers().collect(),
+            capacity: self.capacity,
+            counters: self.core.counters(),
+            heard: *self.heard.lock(),
+            unicast_port: self.unicast_port,
+            shared_port: self.shared_port,
+        })
+    }
+}
+
+impl Handler<StopDiscovery> for Discovery {
+    type Result = ();
+
+    /// Waits for the thread to send what is queued and to end, which takes some microseconds.
+    fn handle(&mut self, _: StopDiscovery, context: &mut Self::Context) {
+        self.input(Input::Stop, context);
+        self.udp_thread = None;
+    }
+}

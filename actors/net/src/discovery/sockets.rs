@@ -1,11 +1,12 @@
-//! The sockets of one address of one interface, and this peer's own sockets.
+//! The interfaces that discovery uses, the sockets of each of their addresses, and this peer's own sockets.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6, UdpSocket};
 
+use if_addrs::{IfAddr, IfOperStatus, Interface};
 use socket2::{Domain, Protocol, Socket, Type};
 
-use super::interfaces::{Interfaces, Nic};
 use crate::membership::Way;
 
 /// Number of attempts to find a port that is free in both families.
@@ -59,7 +60,7 @@ impl Sender {
 /// All sockets of one address. Those that could not be opened are missing.
 pub(super) struct InterfaceSockets {
     pub(super) nic: Nic,
-    pub(super) ears: Vec<Receiver>,
+    pub(super) receivers: Vec<Receiver>,
     pub(super) group: Option<Sender>,
     /// Sends to the group from this address. The system sends to a group of link-local scope from a link-local address,
     /// so others would not learn a global one.
@@ -76,32 +77,32 @@ impl InterfaceSockets {
         network: &Network,
         mut warn: impl FnMut(&str, &io::Error),
     ) -> Self {
-        let mut station = Self {
+        let mut interface = Self {
             nic,
-            ears: Vec::new(),
+            receivers: Vec::new(),
             group: None,
             group_from_here: None,
             broadcast: None,
             whole: true,
         };
-        let mut failed = |what: &str, error: io::Error| warn(what, &error);
-        if station.nic.joins {
-            match station.open_group(network) {
-                Ok((ear, mouth)) => {
-                    station.ears.push(ear);
-                    station.group = Some(mouth);
+
+        if interface.nic.joins {
+            match interface.open_group(network) {
+                Ok((receiver, sender)) => {
+                    interface.receivers.push(receiver);
+                    interface.group = Some(sender);
                 }
                 Err(error) => {
-                    station.whole = false;
-                    failed("multicast", error);
+                    interface.whole = false;
+                    warn("multicast", &error);
                 }
             }
         }
-        if let Err(error) = station.open_address(network) {
-            station.whole = false;
-            failed("unicast and broadcast", error);
+        if let Err(error) = interface.open_address(network) {
+            interface.whole = false;
+            warn("unicast and broadcast", &error);
         }
-        station
+        interface
     }
 
     /// Opens the group's socket, which receives what is sent to the group on this interface only. It is bound to the
@@ -112,7 +113,7 @@ impl InterfaceSockets {
             IpAddr::V4(address) => {
                 let group = SocketAddr::from((network.group_v4, network.port));
                 let socket = shared(group)?;
-                #[cfg(target_os = "linux")]
+
                 socket.set_multicast_all_v4(false)?;
                 socket.join_multicast_v4(&network.group_v4, &address)?;
                 socket.set_multicast_if_v4(&address)?;
@@ -122,7 +123,7 @@ impl InterfaceSockets {
             IpAddr::V6(_) => {
                 let group = self.group_v6(network);
                 let socket = shared(group)?;
-                #[cfg(target_os = "linux")]
+
                 socket.set_multicast_all_v6(false)?;
                 socket.join_multicast_v6(&network.group_v6, self.nic.index)?;
                 socket.set_multicast_if_v6(self.nic.index)?;
@@ -144,7 +145,7 @@ impl InterfaceSockets {
     /// network.
     fn open_address(&mut self, network: &Network) -> io::Result<()> {
         let socket = shared(self.at(network.port))?;
-        self.ears.push(Receiver {
+        self.receivers.push(Receiver {
             socket: socket.try_clone()?.into(),
             way: Way::Direct,
         });
@@ -156,7 +157,7 @@ impl InterfaceSockets {
                 let to = SocketAddr::from((broadcast, network.port));
                 // Without this, the system answers EACCES.
                 socket.set_broadcast(true)?;
-                self.ears.push(Receiver {
+                self.receivers.push(Receiver {
                     socket: shared(to)?.into(),
                     way: Way::Broadcast,
                 });
@@ -218,8 +219,9 @@ fn socket(address: SocketAddr) -> io::Result<Socket> {
     if address.is_ipv6() {
         socket.set_only_v6(true)?;
     }
-    // The system may grant less.
-    let _ = socket.set_recv_buffer_size(RECEIVE_BUFFER);
+    if let Err(error) = socket.set_recv_buffer_size(RECEIVE_BUFFER) {
+        log::debug!("cannot enlarge the buffer of a UDP socket: {error}");
+    }
     Ok(socket)
 }
 
@@ -257,7 +259,10 @@ impl Own {
                 Err(error) if error.kind() == io::ErrorKind::AddrInUse && attempt < ATTEMPTS => {
                     attempt += 1
                 }
-                Err(_) => return Ok(Self { port, v4, v6: None }),
+                Err(error) => {
+                    log::debug!("discovery has no IPv6 socket: {error}");
+                    return Ok(Self { port, v4, v6: None });
+                }
             }
         }
     }
@@ -269,5 +274,173 @@ impl Own {
         };
         let socket = socket.ok_or(io::ErrorKind::AddrNotAvailable)?;
         socket.send_to(bytes, to).map(drop)
+    }
+}
+
+/// Which network interfaces discovery uses.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Interfaces {
+    /// All interfaces that are up and not point-to-point. The loopback interface is used only if no other one is
+    /// usable.
+    #[default]
+    All,
+    /// The interfaces with these names, of any kind, if they are up.
+    Only(Vec<String>),
+}
+
+/// One address of one interface.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Nic {
+    pub(super) name: String,
+    pub(super) index: u32,
+    pub(super) address: IpAddr,
+    /// The directed broadcast address of the IPv4 network, if it has one.
+    pub(super) broadcast: Option<Ipv4Addr>,
+    /// Whether this address joins the multicast group: every IPv4 address does, but only one IPv6 address of each
+    /// interface, because further ones would receive everything again.
+    pub(super) joins: bool,
+}
+
+/// Returns the addresses to use, sorted and without duplicates.
+pub(super) fn choose(all: Vec<Interface>, wanted: &Interfaces) -> Vec<Nic> {
+    let up = |interface: &Interface| {
+        use IfOperStatus::{Down, LowerLayerDown, NotPresent};
+        !matches!(interface.oper_status, Down | LowerLayerDown | NotPresent)
+    };
+    let mut usable: Vec<Interface> = all.into_iter().filter(up).collect();
+    match wanted {
+        Interfaces::Only(names) => usable.retain(|interface| names.contains(&interface.name)),
+        Interfaces::All => {
+            usable.retain(|interface| !interface.is_p2p);
+            if usable.iter().any(|interface| !interface.is_loopback()) {
+                usable.retain(|interface| !interface.is_loopback());
+            }
+        }
+    }
+    let mut nics: Vec<Nic> = usable.into_iter().map(nic).collect();
+    nics.sort();
+    nics.dedup();
+    // Any one IPv6 address is enough, because the group is joined by the number of the interface. In IPv4, each network
+    // of an interface must be addressed from its own address.
+    let mut joined = BTreeSet::new();
+    for nic in &mut nics {
+        nic.joins = nic.address.is_ipv4() || joined.insert(nic.index);
+    }
+    nics
+}
+
+fn nic(interface: Interface) -> Nic {
+    let index = interface.index.unwrap_or(0);
+    let broadcast = match &interface.addr {
+        // A network of one or two addresses has no broadcast address.
+        IfAddr::V4(v4) if v4.prefixlen < 31 && !v4.is_loopback() => {
+            Some(v4.broadcast.unwrap_or(v4.ip | !v4.netmask))
+        }
+        IfAddr::V4(_) | IfAddr::V6(_) => None,
+    };
+    Nic {
+        address: interface.addr.ip(),
+        name: interface.name,
+        index,
+        broadcast,
+        joins: true,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use if_addrs::{Ifv4Addr, Ifv6Addr};
+
+    use super::*;
+
+    fn v4(name: &str, ip: [u8; 4], prefixlen: u8) -> Interface {
+        let netmask = Ipv4Addr::from(u32::MAX.checked_shl(32 - u32::from(prefixlen)).unwrap_or(0));
+        let addr = IfAddr::V4(Ifv4Addr {
+            ip: ip.into(),
+            netmask,
+            prefixlen,
+            broadcast: None,
+        });
+        Interface {
+            name: name.into(),
+            addr,
+            index: Some(2),
+            oper_status: IfOperStatus::Up,
+            is_p2p: false,
+        }
+    }
+
+    fn v6(name: &str, ip: &str) -> Interface {
+        let ip = ip.parse().unwrap();
+        let netmask = "ffff:ffff:ffff:ffff::".parse().unwrap();
+        let addr = IfAddr::V6(Ifv6Addr {
+            ip,
+            netmask,
+            prefixlen: 64,
+            broadcast: None,
+        });
+        Interface {
+            addr,
+            ..v4(name, [0; 4], 8)
+        }
+    }
+
+    fn names(nics: &[Nic]) -> Vec<&str> {
+        nics.iter().map(|nic| nic.name.as_str()).collect()
+    }
+
+    #[test]
+    fn loopback_is_used_only_where_nothing_else_is_up() {
+        let lo = v4("lo", [127, 0, 0, 1], 8);
+        let eth = v4("eth0", [10, 77, 0, 2], 24);
+        let down = Interface {
+            oper_status: IfOperStatus::Down,
+            ..eth.clone()
+        };
+        assert_eq!(
+            names(&choose(vec![lo.clone(), eth], &Interfaces::All)),
+            ["eth0"]
+        );
+        assert_eq!(names(&choose(vec![lo, down], &Interfaces::All)), ["lo"]);
+    }
+
+    #[test]
+    fn tunnels_are_left_out_unless_they_are_named() {
+        let tunnel = Interface {
+            is_p2p: true,
+            ..v4("tun0", [10, 8, 0, 2], 24)
+        };
+        let all = vec![tunnel, v4("eth0", [10, 77, 0, 2], 24)];
+        assert_eq!(names(&choose(all.clone(), &Interfaces::All)), ["eth0"]);
+        assert_eq!(
+            names(&choose(all, &Interfaces::Only(vec!["tun0".into()]))),
+            ["tun0"]
+        );
+    }
+
+    #[test]
+    fn one_ipv6_address_of_an_interface_joins_the_group() {
+        let all = vec![
+            v6("eth0", "fe80::1"),
+            v6("eth0", "fd00::1"),
+            v4("eth0", [10, 77, 0, 2], 24),
+        ];
+        let joins: Vec<bool> = choose(all, &Interfaces::All)
+            .iter()
+            .map(|nic| nic.joins)
+            .collect();
+        assert_eq!(joins, [true, true, false]);
+    }
+
+    #[test]
+    fn the_broadcast_address_is_the_networks_last_one() {
+        let broadcast = |interface| choose(vec![interface], &Interfaces::All)[0].broadcast;
+        assert_eq!(
+            broadcast(v4("eth0", [10, 77, 0, 2], 24)),
+            Some(Ipv4Addr::new(10, 77, 0, 255))
+        );
+        assert_eq!(broadcast(v4("eth0", [10, 77, 0, 2], 31)), None);
+        assert_eq!(broadcast(v4("lo", [127, 0, 0, 1], 8)), None);
+        assert_eq!(broadcast(v6("eth0", "fe80::1")), None);
     }
 }

@@ -31,7 +31,7 @@ impl Handler<Notice> for Registry {
 
 struct Told;
 
-impl actix::Message for Told {
+impl Message for Told {
     type Result = Vec<Notice>;
 }
 

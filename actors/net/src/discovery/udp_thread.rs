@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, PipeReader, PipeWriter, Read, Write};
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::os::fd::AsFd;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -15,8 +15,7 @@ use flotilla_messages::datagram::LARGEST_DATAGRAM;
 use flotilla_messages::{Datagram, DatagramError};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-use super::interfaces::{Nic, choose};
-use super::sockets::{InterfaceSockets, Network, Own};
+use super::sockets::{InterfaceSockets, Network, Nic, Own, choose};
 use crate::membership::{Destination, Way};
 
 /// Maximum number of datagrams that may wait to be sent.
@@ -58,13 +57,14 @@ pub struct DatagramCounters {
     pub dropped: u64,
 }
 
-#[derive(Default)]
-struct CounterCells {
-    good: AtomicU64,
-    own: AtomicU64,
-    malformed: AtomicU64,
-    forged: AtomicU64,
-    dropped: AtomicU64,
+/// The counters, which the thread changes and the actor reads. Clones share them.
+#[derive(Clone, Default)]
+pub(super) struct SharedCounters(Arc<Mutex<DatagramCounters>>);
+
+impl SharedCounters {
+    pub(super) fn lock(&self) -> MutexGuard<'_, DatagramCounters> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 /// The handle of the thread. Dropping it sends what is queued, ends the thread and waits for its end.
@@ -73,7 +73,6 @@ pub(super) struct UdpThread {
     pub(super) unicast_port: u16,
     orders: Option<SyncSender<OutgoingDatagram>>,
     wake: Option<PipeWriter>,
-    counters: Arc<CounterCells>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -91,22 +90,23 @@ impl UdpThread {
         network: Network,
         own_key: VerifyingKey,
         own_boot: u64,
+        counters: SharedCounters,
         deliver: impl Fn(Received) -> bool + Send + 'static,
     ) -> io::Result<Self> {
         let own = Own::open()?;
         let unicast_port = own.port;
         let (waiting, waking) = io::pipe()?;
         let (orders, queue) = sync_channel(QUEUE);
-        let counters = Arc::new(CounterCells::default());
+
         let receiver = Receiving {
             own_key,
             own_boot,
-            counters: counters.clone(),
+            counters,
             deliver,
         };
         let mut thread = Loop {
             own,
-            stations: Vec::new(),
+            interfaces: Vec::new(),
             addresses: BTreeSet::new(),
             group_heard: BTreeMap::new(),
             last: None,
@@ -123,7 +123,6 @@ impl UdpThread {
             unicast_port,
             orders: Some(orders),
             wake: Some(waking),
-            counters,
             thread: Some(thread),
         })
     }
@@ -141,25 +140,6 @@ impl UdpThread {
             Ok(()) => wake.write_all(&[0]).map_err(|_| ThreadEnded),
             Err(TrySendError::Full(_)) => Ok(()),
             Err(TrySendError::Disconnected(_)) => Err(ThreadEnded),
-        }
-    }
-
-    pub(super) fn heard(&self) -> DatagramCounters {
-        let CounterCells {
-            good,
-            own,
-            malformed,
-            forged,
-            dropped,
-        } = &*self.counters;
-        let [good, own, malformed, forged, dropped] =
-            [good, own, malformed, forged, dropped].map(|counter| counter.load(Ordering::Relaxed));
-        DatagramCounters {
-            good,
-            own,
-            malformed,
-            forged,
-            dropped,
         }
     }
 }
@@ -180,7 +160,7 @@ impl Drop for UdpThread {
 struct Receiving<F> {
     own_key: VerifyingKey,
     own_boot: u64,
-    counters: Arc<CounterCells>,
+    counters: SharedCounters,
     deliver: F,
 }
 
@@ -196,37 +176,33 @@ impl<F: Fn(Received) -> bool> Receiving<F> {
             };
             let bytes = &buffer[..length];
             if Datagram::names(bytes, &self.own_key, self.own_boot) {
-                count(&self.counters.own);
+                self.counters.lock().own += 1;
                 continue;
             }
             match Datagram::open(bytes) {
                 Ok(datagram) => {
-                    count(&self.counters.good);
+                    self.counters.lock().good += 1;
                     good(from.ip());
                     if !(self.deliver)(Received {
                         datagram,
                         from,
                         way,
                     }) {
-                        count(&self.counters.dropped);
+                        self.counters.lock().dropped += 1;
                     }
                 }
                 Err(DatagramError::Signature | DatagramError::Key(_)) => {
-                    count(&self.counters.forged)
+                    self.counters.lock().forged += 1
                 }
-                Err(_) => count(&self.counters.malformed),
+                Err(_) => self.counters.lock().malformed += 1,
             }
         }
     }
 }
 
-fn count(counter: &AtomicU64) {
-    counter.fetch_add(1, Ordering::Relaxed);
-}
-
 struct Loop<F> {
     own: Own,
-    stations: Vec<InterfaceSockets>,
+    interfaces: Vec<InterfaceSockets>,
     /// All addresses of this host that discovery uses. A datagram from one of them did not cross a network.
     addresses: BTreeSet<IpAddr>,
     /// When the last datagram of another host arrived through the group, by interface index.
@@ -267,17 +243,22 @@ impl<F: Fn(Received) -> bool> Loop<F> {
     fn wait(&mut self, until: Instant) -> (bool, Vec<bool>) {
         let left = until.saturating_duration_since(Instant::now());
         let timeout = Timespec::try_from(left).ok();
-        let ears = self
-            .stations
+        let receivers = self
+            .interfaces
             .iter()
-            .flat_map(|station| &station.ears)
-            .map(|ear| &ear.socket);
-        let sockets = [&self.own.v4].into_iter().chain(&self.own.v6).chain(ears);
+            .flat_map(|interface| &interface.receivers)
+            .map(|receiver| &receiver.socket);
+        let sockets = [&self.own.v4]
+            .into_iter()
+            .chain(&self.own.v6)
+            .chain(receivers);
         let mut polled = vec![PollFd::new(&self.waiting, PollFlags::IN)];
         polled
             .extend(sockets.map(|socket| PollFd::from_borrowed_fd(socket.as_fd(), PollFlags::IN)));
-        // An interrupted poll counts as nothing to read.
-        let _ = poll(&mut polled, timeout.as_ref());
+        if let Err(error) = poll(&mut polled, timeout.as_ref()) {
+            // An interrupted poll counts as nothing to read.
+            log::debug!("cannot poll the UDP sockets: {error}");
+        }
         let mut events = polled.iter().map(|fd| !fd.revents().is_empty());
         let woken = events.next().unwrap_or(false);
         let readable = events.collect();
@@ -293,12 +274,12 @@ impl<F: Fn(Received) -> bool> Loop<F> {
                 self.receiving.read(socket, Way::Direct, |_| ());
             }
         }
-        for station in &self.stations {
-            for ear in &station.ears {
+        for interface in &self.interfaces {
+            for receiver in &interface.receivers {
                 if ready() {
-                    self.receiving.read(&ear.socket, ear.way, |from| {
-                        if ear.way == Way::Group && !self.addresses.contains(&from) {
-                            self.group_heard.insert(station.nic.index, Instant::now());
+                    self.receiving.read(&receiver.socket, receiver.way, |from| {
+                        if receiver.way == Way::Group && !self.addresses.contains(&from) {
+                            self.group_heard.insert(interface.nic.index, Instant::now());
                         }
                     });
                 }
@@ -309,8 +290,7 @@ impl<F: Fn(Received) -> bool> Loop<F> {
     fn send(&mut self, OutgoingDatagram { to, bytes }: &OutgoingDatagram) {
         match *to {
             Destination::One(to) => {
-                let sent = self.own.send(bytes, to);
-                if let Err(error) = &sent {
+                if let Err(error) = self.own.send(bytes, to) {
                     log::debug!("cannot send to {to}: {error}");
                 }
             }
@@ -324,49 +304,46 @@ impl<F: Fn(Received) -> bool> Loop<F> {
         }
     }
 
-    /// Sends a datagram to all through the stations from index `first` on.
+    /// Sends a datagram to all through the interfaces from index `first` on.
     fn send_to_all(&mut self, first: usize, bytes: &[u8], ipv6_too: bool, broadcast_too: bool) {
         let mut results = Vec::new();
         let with_v4: BTreeSet<u32> = self
-            .stations
+            .interfaces
             .iter()
-            .filter(|station| station.nic.address.is_ipv4() && station.group.is_some())
-            .map(|station| station.nic.index)
+            .filter(|interface| interface.nic.address.is_ipv4() && interface.group.is_some())
+            .map(|interface| interface.nic.index)
             .collect();
-        for (place, station) in self.stations.iter().enumerate().skip(first) {
-            let Nic { index, address, .. } = station.nic;
+        for (place, interface) in self.interfaces.iter().enumerate().skip(first) {
+            let Nic { index, address, .. } = interface.nic;
             let family_is_used = address.is_ipv4() || ipv6_too || !with_v4.contains(&index);
             // The address that a peer hears first is the one that it dials.
-            for group in station
-                .group_from_here
-                .iter()
-                .chain(&station.group)
-                .filter(|_| family_is_used)
-            {
-                results.push((place, "multicast", group.send(bytes)));
+            if family_is_used {
+                for group in interface.group_from_here.iter().chain(&interface.group) {
+                    results.push((place, "multicast", group.send(bytes)));
+                }
             }
             let group_is_silent = self
                 .group_heard
                 .get(&index)
                 .is_none_or(|at| at.elapsed() > GROUP_SILENT);
-            if let Some(broadcast) = station
-                .broadcast
-                .as_ref()
-                .filter(|_| broadcast_too || group_is_silent)
+            if let Some(broadcast) = &interface.broadcast
+                && (broadcast_too || group_is_silent)
             {
                 results.push((place, "broadcast", broadcast.send(bytes)));
             }
         }
         for (place, what, result) in results {
-            let Some(station) = self.stations.get_mut(place) else {
+            let Some(interface) = self.interfaces.get_mut(place) else {
                 continue;
             };
-            let about = about(&station.nic, what);
+            let about = about(&interface.nic, what);
             match result {
-                Ok(()) => drop(self.warned.remove(&about)),
+                Ok(()) => {
+                    self.warned.remove(&about);
+                }
                 Err(error) => {
                     // The sockets are opened again the next time that the interfaces are listed.
-                    station.whole = false;
+                    interface.whole = false;
                     warn(&mut self.warned, about, &error);
                 }
             }
@@ -378,31 +355,38 @@ impl<F: Fn(Received) -> bool> Loop<F> {
     fn refresh_interfaces(&mut self) {
         let nics = match if_addrs::get_if_addrs() {
             Ok(all) => choose(all, &self.network.interfaces),
-            Err(error) => return warn(&mut self.warned, "the list of interfaces".into(), &error),
+            Err(error) => {
+                warn(&mut self.warned, "the list of interfaces".into(), &error);
+                return;
+            }
         };
         if nics.is_empty() {
             let error = io::Error::other("none is up");
             warn(&mut self.warned, "network interfaces".into(), &error);
         }
-        self.stations
-            .retain(|station| station.whole && nics.contains(&station.nic));
+        self.interfaces
+            .retain(|interface| interface.whole && nics.contains(&interface.nic));
         // New addresses come last, so that the last announcement is repeated only on them.
         let (known, new): (Vec<&Nic>, _) = nics
             .iter()
             .partition(|nic| self.addresses.contains(&nic.address));
-        let mut first_new = self.stations.len();
+        let mut first_new = self.interfaces.len();
         for nic in known.iter().chain(&new).copied() {
-            if self.stations.iter().any(|station| station.nic == *nic) {
+            if self
+                .interfaces
+                .iter()
+                .any(|interface| interface.nic == *nic)
+            {
                 continue;
             }
             let warned = &mut self.warned;
-            let station = InterfaceSockets::open(nic.clone(), &self.network, |what, error| {
+            let interface = InterfaceSockets::open(nic.clone(), &self.network, |what, error| {
                 warn(warned, about(nic, what), error);
             });
-            if station.whole {
+            if interface.whole {
                 log::info!("discovery uses {} ({})", nic.name, nic.address);
             }
-            self.stations.push(station);
+            self.interfaces.push(interface);
             first_new += usize::from(known.contains(&nic));
         }
         let indexes: BTreeSet<u32> = nics.iter().map(|nic| nic.index).collect();
@@ -427,14 +411,12 @@ fn warn(warned: &mut BTreeMap<String, String>, about: String, error: &io::Error)
     let is_new = error.kind() == io::ErrorKind::AddrNotAvailable;
     let error = error.to_string();
     if warned.get(&about) != Some(&error) {
-        log::log!(
-            if is_new {
-                log::Level::Info
-            } else {
-                log::Level::Warn
-            },
-            "cannot use {about}: {error}"
-        );
+        let level = if is_new {
+            log::Level::Info
+        } else {
+            log::Level::Warn
+        };
+        log::log!(level, "cannot use {about}: {error}");
         if warned.len() >= MAX_WARNINGS {
             warned.clear();
         }

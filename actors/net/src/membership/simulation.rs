@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use flotilla_messages::datagram::DATAGRAM_SIZE;
 use flotilla_messages::{Datagram, DatagramKind, Fingerprint, Label, Presence};
 
-use super::{Destination, Effect, Input, MembershipCore, Settings, Way};
+use super::{Destination, Effect, Input, LinkFeedback, MembershipCore, Settings, Way};
 
 /// Size of the IPv4 and UDP headers, in bytes.
 const HEADERS: usize = 28;
@@ -103,7 +103,9 @@ impl Group {
         }
         for effect in effects {
             match effect {
-                Effect::Dial(peer) => self.give(now, n, Input::Linked(peer.fingerprint)),
+                Effect::Dial(peer) => {
+                    self.give(now, n, Input::Link(LinkFeedback::Linked(peer.fingerprint)))
+                }
                 Effect::Send {
                     to, kind, interval, ..
                 } => {

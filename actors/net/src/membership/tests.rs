@@ -7,8 +7,7 @@ use std::time::{Duration, Instant};
 use flotilla_messages::{Datagram, DatagramKind, Fingerprint, Label, MachineName, Presence};
 use proptest::prelude::*;
 
-use super::core::interval;
-use super::*;
+use super::{LinkFeedback, interval, *};
 
 /// Returns the fingerprint of the `n`th peer. The core never looks at keys.
 fn name(n: u16) -> Fingerprint {
@@ -162,7 +161,7 @@ fn replies<'a>(effects: impl IntoIterator<Item = &'a Effect>) -> Vec<SocketAddr>
 fn strangers_do_not_displace_a_spare_peer() {
     let mut host = Host::new(1);
     host.at(seconds(0), announce(1, 1, 1, 1));
-    host.at(seconds(0), Input::Spare(name(1)));
+    host.at(seconds(0), Input::Link(LinkFeedback::Spare(name(1))));
     host.at(seconds(1), announce(2, 1, 1, 2));
     assert_eq!(host.core.peer(name(1)).unwrap().contact, Contact::Spare);
 }
@@ -272,10 +271,10 @@ fn a_peer_returns_after_goodbye_only_by_a_restart_not_by_a_replay() {
     assert_eq!(host.core.count(), 0);
     host.at(
         seconds(3),
-        Input::DialFailed {
+        Input::Link(LinkFeedback::DialFailed {
             fingerprint: name(1),
             hopeless: false,
-        },
+        }),
     );
     let effects = host.at(seconds(4), announce(1, 6, 1, 2));
     assert_eq!((dials(&effects), host.core.count()), (vec![name(1)], 1));
@@ -287,10 +286,10 @@ fn a_peer_is_gone_after_three_missed_announcements() {
     host.at(seconds(1), announce(1, 1, 1, 1));
     host.at(
         seconds(1),
-        Input::DialFailed {
+        Input::Link(LinkFeedback::DialFailed {
             fingerprint: name(1),
             hopeless: true,
-        },
+        }),
     );
     let effects = host.pass(seconds(60));
     let gone = (
@@ -312,10 +311,10 @@ fn a_peer_is_gone_after_three_missed_announcements() {
 fn a_link_outlives_silence_and_its_end_is_the_peers_end() {
     let mut host = Host::new(8);
     host.at(seconds(1), announce(1, 1, 1, 1));
-    host.at(seconds(1), Input::Linked(name(1)));
+    host.at(seconds(1), Input::Link(LinkFeedback::Linked(name(1))));
     host.pass(seconds(100));
     assert_eq!(host.core.peer(name(1)).unwrap().contact, Contact::Linked);
-    let effects = host.at(seconds(100), Input::LinkLost(name(1)));
+    let effects = host.at(seconds(100), Input::Link(LinkFeedback::LinkLost(name(1))));
     assert_eq!(
         effects,
         [Effect::Gone {
@@ -329,8 +328,11 @@ fn a_link_outlives_silence_and_its_end_is_the_peers_end() {
 fn a_lost_link_to_a_peer_that_is_heard_is_dialled_again() {
     let mut host = Host::new(8);
     host.at(seconds(1), announce(1, 1, 1, 1));
-    host.at(seconds(1), Input::Linked(name(1)));
-    assert_eq!(dials(&host.at(seconds(2), Input::LinkLost(name(1)))), []);
+    host.at(seconds(1), Input::Link(LinkFeedback::Linked(name(1))));
+    assert_eq!(
+        dials(&host.at(seconds(2), Input::Link(LinkFeedback::LinkLost(name(1))))),
+        []
+    );
     let again: Vec<_> = host
         .pass(seconds(4))
         .into_iter()
@@ -358,10 +360,10 @@ fn failed_dials_wait_longer_and_longer() {
             times.push(second);
             host.at(
                 seconds(second),
-                Input::DialFailed {
+                Input::Link(LinkFeedback::DialFailed {
                     fingerprint: name(1),
                     hopeless: false,
-                },
+                }),
             );
         }
     }
@@ -376,10 +378,10 @@ fn a_peer_that_changes_is_never_stale() {
     host.at(seconds(1), announce(1, 1, 1, 1));
     host.at(
         seconds(1),
-        Input::DialFailed {
+        Input::Link(LinkFeedback::DialFailed {
             fingerprint: name(1),
             hopeless: true,
-        },
+        }),
     );
     // A change of jobs or statement is reported, but causes no dial.
     let more = Presence {
@@ -404,10 +406,10 @@ fn a_peer_that_changes_is_never_stale() {
     );
     host.at(
         seconds(3),
-        Input::DialFailed {
+        Input::Link(LinkFeedback::DialFailed {
             fingerprint: name(1),
             hopeless: true,
-        },
+        }),
     );
     // A new port causes one too, and so does a restart, after which all earlier addresses are forgotten.
     let moved = Presence {
@@ -421,10 +423,10 @@ fn a_peer_that_changes_is_never_stale() {
     assert_eq!(dials(&effects), [name(1)]);
     host.at(
         seconds(4),
-        Input::DialFailed {
+        Input::Link(LinkFeedback::DialFailed {
             fingerprint: name(1),
             hopeless: true,
-        },
+        }),
     );
     assert_eq!(dials(&host.at(seconds(5), announce(1, 2, 1, 3))), [name(1)]);
     let restarted = host.core.peer(name(1)).unwrap();
@@ -440,33 +442,33 @@ fn an_address_not_heard_from_is_dropped_and_a_copy_of_a_datagram_never_comes_fir
     let effects = host.at(seconds(1), announce(1, 1, 1, 66));
     assert_eq!((updates(&effects), dials(&effects)), (1, vec![]));
     let hosts = |host: &Host| host.core.peer(name(1)).unwrap().addresses;
-    assert_eq!(hosts(&host), [address(1), address(66)].map(peer::host));
+    assert_eq!(hosts(&host), [address(1), address(66)].map(table::host));
     for copy in 70..90 {
         host.at(seconds(1), announce(1, 1, 1, copy));
     }
     assert_eq!(hosts(&host).len(), 4);
-    assert_eq!(hosts(&host)[0], peer::host(address(1)));
+    assert_eq!(hosts(&host)[0], table::host(address(1)));
     for step in 0..4 {
         host.at(seconds(5 + 5 * step), announce(1, 1, 2 + step, 1));
     }
-    assert_eq!(hosts(&host), [peer::host(address(1))]);
+    assert_eq!(hosts(&host), [table::host(address(1))]);
 }
 
 #[test]
 fn another_key_at_a_known_address_is_another_peer_and_does_not_disturb_the_first() {
     let mut host = Host::new(8);
     host.at(seconds(1), announce(1, 1, 1, 1));
-    host.at(seconds(1), Input::Linked(name(1)));
+    host.at(seconds(1), Input::Link(LinkFeedback::Linked(name(1))));
     let before = host.core.peer(name(1)).unwrap();
     let effects = host.at(seconds(2), announce(2, 9, 9, 1));
     assert_eq!(dials(&effects), [name(2)]);
     // The dial found the first peer's key at that address.
     host.at(
         seconds(2),
-        Input::DialFailed {
+        Input::Link(LinkFeedback::DialFailed {
             fingerprint: name(2),
             hopeless: true,
-        },
+        }),
     );
     assert_eq!(dials(&host.at(seconds(7), announce(2, 9, 10, 1))), []);
     assert_eq!(host.core.peer(name(1)).unwrap(), before);
@@ -519,7 +521,7 @@ fn above_twenty_peers_only_direct_announcements_are_answered() {
     host.pass(seconds(1));
     for n in 0..50 {
         host.at(seconds(1), announce(n, 1, 1, 1));
-        host.at(seconds(1), Input::Linked(name(n)));
+        host.at(seconds(1), Input::Link(LinkFeedback::Linked(name(n))));
     }
     let answered = |host: &mut Host, until| {
         let effects = host.pass(seconds(until));
@@ -597,7 +599,7 @@ fn a_flood_of_identities_is_bounded_and_leaves_proven_peers_alone() {
     let mut host = Host::new(64);
     host.pass(seconds(1));
     host.at(seconds(1), announce(0, 1, 1, 1));
-    host.at(seconds(1), Input::Linked(name(0)));
+    host.at(seconds(1), Input::Link(LinkFeedback::Linked(name(0))));
     let mut dialled = 0;
     let mut crowded = Vec::new();
     for n in 1..5000 {
@@ -628,7 +630,7 @@ fn where_all_are_proven_a_newcomer_is_refused() {
     let mut host = Host::new(2);
     for n in 0..2 {
         host.at(seconds(1), announce(n, 1, 1, 1));
-        host.at(seconds(1), Input::Linked(name(n)));
+        host.at(seconds(1), Input::Link(LinkFeedback::Linked(name(n))));
     }
     assert_eq!(host.at(seconds(1), announce(3, 1, 1, 1)), []);
     assert_eq!((host.core.count(), host.core.counters().refused), (2, 1));
@@ -638,21 +640,21 @@ fn where_all_are_proven_a_newcomer_is_refused() {
 fn a_dial_that_ends_makes_room_for_the_next_and_known_keys_go_first() {
     let mut host = Host::new(100);
     host.at(seconds(1), announce(50, 1, 1, 1));
-    host.at(seconds(1), Input::Linked(name(50)));
+    host.at(seconds(1), Input::Link(LinkFeedback::Linked(name(50))));
     for n in 0..20 {
         host.at(seconds(1), announce(n, 1, 1, 1));
     }
-    host.at(seconds(2), Input::LinkLost(name(50)));
+    host.at(seconds(2), Input::Link(LinkFeedback::LinkLost(name(50))));
     host.pass(seconds(4));
     let next = host.at(
         seconds(4),
-        Input::DialFailed {
+        Input::Link(LinkFeedback::DialFailed {
             fingerprint: name(0),
             hopeless: false,
-        },
+        }),
     );
     assert_eq!(dials(&next), [name(50)]);
-    let next = host.at(seconds(4), Input::Linked(name(1)));
+    let next = host.at(seconds(4), Input::Link(LinkFeedback::Linked(name(1))));
     assert_eq!(dials(&next), [name(16)]);
 }
 
@@ -770,10 +772,10 @@ fn step() -> impl Strategy<Value = (u64, Input)> {
         });
     let input = prop_oneof![
         12 => heard,
-        2 => peer.clone().prop_map(|n| Input::Linked(name(n))),
+        2 => peer.clone().prop_map(|n| Input::Link(LinkFeedback::Linked(name(n)))),
         2 => (peer.clone(), any::<bool>())
-            .prop_map(|(n, hopeless)| Input::DialFailed { fingerprint: name(n), hopeless }),
-        2 => peer.prop_map(|n| Input::LinkLost(name(n))),
+            .prop_map(|(n, hopeless)| Input::Link(LinkFeedback::DialFailed{ fingerprint: name(n), hopeless })),
+        2 => peer.prop_map(|n| Input::Link(LinkFeedback::LinkLost(name(n)))),
         1 => Just(Input::OwnChanged),
         3 => Just(Input::Tick),
     ];
@@ -798,7 +800,7 @@ proptest! {
             announcements += usize::from(
                 matches!(&input, Input::Heard { datagram, .. } if datagram.kind == DatagramKind::Announce),
             );
-            if let Input::Linked(fingerprint) | Input::DialFailed { fingerprint, .. } = &input {
+            if let Input::Link(LinkFeedback::Linked(fingerprint)) | Input::Link(LinkFeedback::DialFailed{ fingerprint, .. }) = &input {
                 dialling.remove(fingerprint);
             }
             let effects = host.at(now, input);

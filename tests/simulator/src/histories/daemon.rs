@@ -261,7 +261,9 @@ impl Daemon {
                 Announced { issuer, serial } => {
                     room.post(Step::Trust(trust::Input::Announced { issuer, serial }));
                 }
-                Feedback(feedback) => room.post(Step::Membership(feedback.into())),
+                Feedback(feedback) => {
+                    room.post(Step::Membership(membership::Input::Link(feedback)))
+                }
                 Warn(warning) => panic!(
                     "protocol: no key has a twin, but m{} warns: {warning}",
                     room.here

@@ -141,20 +141,21 @@ impl WorkPort {
     fn link(&mut self, room: &mut Room, socket: Socket, news: News) {
         let link = room.endpoint(socket).id;
         let key = key(room.endpoint(socket).remote);
-        let trusted = self.trusted.contains(key);
         match (news, self.jobs.contains_key(&socket)) {
             (News::Up(..), _) => self.queue(room, queue::Input::Arrived { link, key }),
             (News::Work(message), false) => {
-                self.queue(
+                let reason = queue::out_of_turn(&message);
+                self.queue(room, queue::Input::Left(link));
+                say(
                     room,
-                    queue::Input::Message {
-                        link,
-                        message,
-                        trusted,
+                    socket,
+                    WorkMessage::Refused {
+                        reason: reason.into(),
                     },
                 );
+                room.close(socket, reason.into());
             }
-            (News::Ended(_), false) => self.queue(room, queue::Input::LinkEnded(link)),
+            (News::Ended(_), false) => self.queue(room, queue::Input::Left(link)),
             (News::Work(WorkMessage::Withdraw(_)), true) if lie(room) == Some(Lie::Babbles) => {}
             (News::Work(message), true) => self.session(room, socket, Input::Said(message)),
             (News::Ended(end), true) => {
@@ -177,17 +178,7 @@ impl WorkPort {
                 TellAhead { link, ahead } => say(room, socket(link), WorkMessage::Queue { ahead }),
                 TellDraining(link) => say(room, socket(link), WorkMessage::Draining),
                 Begin(link) => self.begin(room, socket(link)),
-                Give { .. } => unreachable!("no blob is large"),
-                Refuse { link, reason } => {
-                    say(
-                        room,
-                        socket(link),
-                        WorkMessage::Refused {
-                            reason: reason.into(),
-                        },
-                    );
-                    room.close(socket(link), reason.into());
-                }
+
                 Close { link, reason } => room.close(socket(link), reason),
                 Others(others) => self.tell_sessions(room, || Input::Others(others)),
                 Drain(on) => self.tell_sessions(room, || Input::Drain(on)),

@@ -179,7 +179,7 @@ impl Node {
                 self.trust.unconfirmed(unix, &peers),
             )),
             Effect::Announce(_) => Input::Membership(membership::Input::OwnChanged),
-            Effect::Feedback(feedback) => Input::Membership(feedback.into()),
+            Effect::Feedback(feedback) => Input::Membership(membership::Input::Link(feedback)),
             Effect::Warn(_) | Effect::Check { .. } => return None,
         })
     }

@@ -8,9 +8,8 @@ use flotilla_messages::wire::Hello;
 use flotilla_net::link::{Allowance, End, LinkId};
 use flotilla_net::trust::{TrustInput, TrustOrder};
 
-use super::core::StatusCore;
-use super::effect::{Effect, Input, LinkReport, Twin};
-use super::simulation::{address, close_order, closed, key, statement};
+use crate::status::core::{Effect, Input, LinkReport, StatusCore, Twin};
+use crate::status::simulation::{address, close_order, closed, key, statement};
 
 /// A core, with the effects of its last input.
 struct One {
