@@ -22,31 +22,11 @@ use log::{LevelFilter, Record};
 
 use crate::peerd::config;
 
-/// The crate whose modules are the parts of the daemon.
-const ACTORS: &str = "flotilla_actors";
-/// The modules within wings that are separate parts; any other module belongs to the part named after its wing.
-const PARTS: [&str; 20] = [
-    "content::blobs",
-    "content::engine",
-    "content::inputs",
-    "content::workspace",
-    "daemon::local",
-    "daemon::registry",
-    "daemon::status",
-    "daemon::work",
-    "execution::confine",
-    "execution::orphans",
-    "execution::pool",
-    "execution::process",
-    "execution::reaper",
-    "net::discovery",
-    "net::link",
-    "net::membership",
-    "run::aggregator",
-    "run::proxy",
-    "run::scheduler",
-    "trust::identity",
-];
+/// The prefix of the crates whose modules are the parts of the daemon.
+const CRATES: &str = "flotilla_";
+/// The modules that are separate parts, each after those that it is in. Any other module belongs to
+/// the part named after its crate.
+const PARTS: &[&str] = &["daemon::local", "daemon::registry", "daemon::status", "daemon::work", "execution::pool", "net::discovery", "net::link", "net::membership", "net::trust", "net::trust::identity", "sandbox::confine", "store::blobs", "store::engine", "store::inputs", "store::workspace"];
 /// The module of this program.
 const PEERD: &str = "flotilla::peerd";
 /// The log file's mode: other users may not read fingerprints and addresses.
@@ -310,19 +290,19 @@ fn dispatch(settings: &config::Log) -> fern::Dispatch {
         "actix_server",
         settings.level.filter().min(LevelFilter::Warn),
     );
-    // The level of a wing does not apply to the separate parts in it.
+    // The level of a crate does not apply to the separate parts in it.
     let others = PARTS
         .iter()
         .filter(|path| !settings.levels.contains_key(last(path)));
     let all = others.fold(all, |dispatch, path| {
-        dispatch.level_for(format!("{ACTORS}::{path}"), settings.level.filter())
+        dispatch.level_for(format!("{CRATES}{path}"), settings.level.filter())
     });
     settings.levels.iter().fold(all, |dispatch, (name, level)| {
         let level = level.filter();
         let module = match PARTS.iter().find(|path| last(path) == name.as_str()) {
-            Some(path) => format!("{ACTORS}::{path}"),
+            Some(path) => format!("{CRATES}{path}"),
             None if name == last(PEERD) => PEERD.to_owned(),
-            None => format!("{ACTORS}::{name}"),
+            None => format!("{CRATES}{name}"),
         };
         // A library's target begins with its own name.
         dispatch
@@ -345,10 +325,9 @@ fn part(target: &str) -> &str {
         return last(PEERD);
     }
     let path = target
-        .strip_prefix(ACTORS)
-        .and_then(|rest| rest.strip_prefix("::"))
+        .strip_prefix(CRATES)
         .unwrap_or(target);
-    match PARTS.iter().find(|part| below(path, part)) {
+    match PARTS.iter().rfind(|part| below(path, part)) {
         Some(part) => last(part),
         None => path.split("::").next().unwrap_or(path),
     }
