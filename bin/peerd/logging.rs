@@ -26,7 +26,23 @@ use crate::peerd::config;
 const CRATES: &str = "flotilla_";
 /// The modules that are separate parts, each after those that it is in. Any other module belongs to
 /// the part named after its crate.
-const PARTS: &[&str] = &["daemon::local", "daemon::registry", "daemon::status", "daemon::work", "execution::pool", "net::discovery", "net::link", "net::membership", "net::trust", "net::trust::identity", "sandbox::confine", "store::blobs", "store::engine", "store::inputs", "store::workspace"];
+const PARTS: &[&str] = &[
+    "daemon::local",
+    "daemon::registry",
+    "daemon::status",
+    "daemon::work",
+    "execution::pool",
+    "net::discovery",
+    "net::link",
+    "net::membership",
+    "net::trust",
+    "net::trust::identity",
+    "sandbox::confine",
+    "store::blobs",
+    "store::engine",
+    "store::inputs",
+    "store::workspace",
+];
 /// The module of this program.
 const PEERD: &str = "flotilla::peerd";
 /// The log file's mode: other users may not read fingerprints and addresses.
@@ -324,9 +340,7 @@ fn part(target: &str) -> &str {
     if below(target, PEERD) {
         return last(PEERD);
     }
-    let path = target
-        .strip_prefix(CRATES)
-        .unwrap_or(target);
+    let path = target.strip_prefix(CRATES).unwrap_or(target);
     match PARTS.iter().rfind(|part| below(path, part)) {
         Some(part) => last(part),
         None => path.split("::").next().unwrap_or(path),

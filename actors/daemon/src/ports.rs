@@ -30,7 +30,7 @@ const STATUS_LIMITS: Limits = Limits {
     wire: 256 << 10,
     body: 512 << 10,
 };
-/// The maximum size of a message from a runner on this host.
+/// The maximum size of a message from a runner on this machine.
 const LOCAL_LIMITS: Limits = Limits {
     wire: 1 << 20,
     body: 4 << 20,

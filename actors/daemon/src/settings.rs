@@ -21,7 +21,7 @@ const ROOM_FOR_STRANGERS: usize = 2000;
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// A TCP address for the Local port, in addition to its unix socket in the home. Should be a loopback address, since
-    /// other hosts get no answer anyway.
+    /// other machines get no answer anyway.
     pub local: Option<SocketAddr>,
     /// The address of the Work port, for runners of peers.
     pub work: SocketAddr,

@@ -71,7 +71,7 @@ pub enum WorkerError {
     /// The store cannot be created or locked.
     #[error("cannot use the store {}: {source}", .path.display())]
     Store {
-        /// Its directory.
+        /// The directory of the store.
         path: PathBuf,
         /// The system's error.
         source: io::Error,

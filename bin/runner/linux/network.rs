@@ -692,27 +692,27 @@ fn selection(
 
 /// Returns how many of `peers` can be used without taking the file descriptors of `slots`; warns if not all.
 fn affordable_peers(slots: usize, peers: usize) -> usize {
-let (affordable, limit) = peers_within_limit(slots, peers, allow_open_files);
-if affordable < peers {
-notice!(
+    let (affordable, limit) = peers_within_limit(slots, peers, allow_open_files);
+    if affordable < peers {
+        notice!(
             "runner: warning: the limit of {limit} open files (ulimit -n) is too low for {peers} peers: \
              using {affordable}"
         );
-}
-affordable
+    }
+    affordable
 }
 
 /// Returns how many of `peers` fit into the limit of open files, and that limit. `allow` raises the
 /// limit towards the number that it is given, and returns it.
 fn peers_within_limit(slots: usize, peers: usize, allow: impl Fn(u64) -> u64) -> (usize, u64) {
-// A peer needs its link, and the file that it is being sent.
-const PER_PEER: u64 = 2;
-// This many peers fit into the descriptors of the rest of the process.
-const FREE_PEERS: u64 = 8;
-let taken = descriptors_for(slots) - FREE_PEERS * PER_PEER;
-let limit = allow(taken.saturating_add(PER_PEER * peers as u64));
-let fitting = (limit.saturating_sub(taken) / PER_PEER).max(1);
-(fitting.min(peers as u64) as usize, limit)
+    // A peer needs its link, and the file that it is being sent.
+    const PER_PEER: u64 = 2;
+    // This many peers fit into the descriptors of the rest of the process.
+    const FREE_PEERS: u64 = 8;
+    let taken = descriptors_for(slots) - FREE_PEERS * PER_PEER;
+    let limit = allow(taken.saturating_add(PER_PEER * peers as u64));
+    let fitting = (limit.saturating_sub(taken) / PER_PEER).max(1);
+    (fitting.min(peers as u64) as usize, limit)
 }
 
 #[cfg(test)]
@@ -721,15 +721,15 @@ mod tests {
 
     use super::*;
 
-#[test]
-fn peers_get_only_the_descriptors_that_the_slots_leave() {
-let fitting = |limit: u64| peers_within_limit(4, 100, |wanted| wanted.min(limit)).0;
-assert_eq!(fitting(u64::MAX), 100);
-assert_eq!(fitting(descriptors_for(4)), 8);
-assert_eq!(fitting(descriptors_for(4) + 21), 18);
-assert_eq!(fitting(0), 1, "one peer is always tried");
-}
- 
+    #[test]
+    fn peers_get_only_the_descriptors_that_the_slots_leave() {
+        let fitting = |limit: u64| peers_within_limit(4, 100, |wanted| wanted.min(limit)).0;
+        assert_eq!(fitting(u64::MAX), 100);
+        assert_eq!(fitting(descriptors_for(4)), 8);
+        assert_eq!(fitting(descriptors_for(4) + 21), 18);
+        assert_eq!(fitting(0), 1, "one peer is always tried");
+    }
+
     #[test]
     fn free_peers_come_before_busy_ones_and_fast_ones_before_slow_ones() {
         let peer = |number: u8, running, waiting, performance| PeerView {

@@ -1,4 +1,4 @@
-//! Durations of tests, as reported by this host's runners. Kept in memory only: the caller stores the changes.
+//! Durations of tests, as reported by this machine's runners. Kept in memory only: the caller stores the changes.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

@@ -27,7 +27,7 @@ use flotilla_os::unix_seconds;
 use flotilla_runtime::DeathWatch;
 
 use self::durations::{Changes, Durations};
-use self::load::{Claims};
+use self::load::Claims;
 use crate::pairing::{BeginPairing, CodesCompared, EndPairing, GetPairingEvents, Pairing};
 use crate::ports::{GetPortView, port_view};
 use crate::registry::{self, GetHeardKey, GetPeers, PeerRegistry, PeerSnapshot, Unresponsive};
@@ -67,7 +67,7 @@ pub struct LocalDependencies {
     pub registry: Addr<PeerRegistry>,
     /// The actor of the Status port, with the links to other daemons.
     pub status: Addr<StatusHandler>,
-    /// The actor of the Work port, with the clients from other hosts.
+    /// The actor of the Work port, with the clients from other machines.
     pub work: Addr<WorkHandler>,
     /// The actor that pairs this machine with others.
     pub pairing: Addr<Pairing>,
@@ -78,7 +78,7 @@ pub struct LocalDependencies {
 #[rtype(result = "(Overview, Vec<PeerView>)")]
 pub struct GetStatus;
 
-/// The actor that answers clients with this host's own identity. Its listeners admit no other key.
+/// The actor that answers clients with this machine's own identity. Its listeners admit no other key.
 pub struct LocalHandler {
     info: DaemonInfo,
     dependencies: LocalDependencies,

@@ -80,11 +80,11 @@ pub enum Input {
 /// The machine at the other end of a link.
 #[derive(Clone, Debug)]
 pub struct Caller {
-    /// Its public key, which the link has proved.
+    /// The public key, which the link has proved.
     pub key: [u8; 32],
     /// The fingerprint of that key.
     pub fingerprint: Fingerprint,
-    /// Its address.
+    /// The other end of the link.
     pub address: SocketAddr,
     /// What it calls itself.
     pub name: Option<String>,
@@ -313,9 +313,9 @@ const MAX_LISTED: usize = 16;
 /// A machine that runs `peerd pair`, found by discovery.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Candidate {
-    /// Its key.
+    /// The key that the machine announces.
     pub key: Fingerprint,
-    /// Its name.
+    /// What the machine calls itself.
     pub name: Option<String>,
     /// The addresses of its Status port, the most likely one first.
     pub addresses: Vec<SocketAddr>,

@@ -25,8 +25,7 @@ use flotilla_net::link::{
 };
 use flotilla_net::membership::Peer;
 use flotilla_net::trust::{Command, TrustStore};
-use flotilla_runtime::shell::CoreActor;
-use flotilla_runtime::{DeathWatch, reactor_now};
+use flotilla_runtime::{CoreActor, DeathWatch, reactor_now};
 
 use self::core::{COMPARISON, Caller, Candidate, Effect, Input, PairingCore};
 use crate::DaemonEvent;

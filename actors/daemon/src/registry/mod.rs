@@ -24,7 +24,7 @@ use flotilla_runtime::{DeathWatch, reactor_now};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 
-use self::twins::{replaced_but_present};
+use self::twins::replaced_but_present;
 use crate::DaemonEvent;
 use crate::status::{self, LinkReport};
 

@@ -29,11 +29,11 @@ pub struct PeerRecord {
     pub link: Option<LinkView>,
     /// Whether it has refused this machine's key since a link was last up. Unlike `link`, this outlasts the next dial.
     pub has_refused: bool,
-    /// Its load, as it reported it.
+    /// The load that the peer has reported.
     pub load: Option<Load>,
-    /// Its speed as reported by runners, in thousandths of one slot of this machine.
+    /// The peer's speed as reported by runners, in thousandths of one slot of this machine.
     pub performance: Option<u32>,
-    /// Its last refusal of a run, as reported by runners.
+    /// The peer's last refusal of a run, as reported by runners.
     pub refusal: Option<RunRefusal>,
     /// The address of its Work port when that was checked last, and why the port did not answer.
     pub checked: Option<(SocketAddr, Option<String>)>,

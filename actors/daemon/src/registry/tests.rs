@@ -74,7 +74,7 @@ fn friend() -> Fingerprint {
 }
 
 impl Host {
-    /// Creates a host that trusts one key.
+    /// Creates a machine that trusts one key.
     async fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let home = Home::at(dir.path());

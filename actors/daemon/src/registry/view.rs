@@ -62,7 +62,7 @@ pub fn view(
             )
         }),
         software: hello.map(|hello| untrusted_text(&hello.software, NAME)),
-        load: seen.load.filter(|_| seen.is_linked()),
+        load: if seen.is_linked() { seen.load } else { None },
         chain: chain.to_vec(),
         trusts_me: trusts_me(seen, standing).unwrap_or_default().to_vec(),
         barred: standing.is_some_and(|standing| standing.barred),
@@ -107,7 +107,10 @@ fn revocation(standing: &Standing, from: Viewpoint<'_>) -> Option<String> {
 /// Returns the chain by which the peer trusts this machine, as far as is known.
 fn trusts_me<'a>(seen: &PeerRecord, standing: Option<&'a Standing>) -> Option<&'a [Fingerprint]> {
     // A peer that has refused this machine may have issued a statement since that was not received.
-    standing.filter(|_| !seen.has_refused)?.trusts_me.as_deref()
+    if seen.has_refused {
+        return None;
+    }
+    standing?.trusts_me.as_deref()
 }
 
 /// Returns the first obstacle that a user has to remove before this peer can be used; `None` if it can be used.

@@ -22,7 +22,7 @@ use flotilla_net::trust::{GetStatements, TrustInput, TrustOrder, TrustStore};
 use flotilla_os::unix_seconds;
 use flotilla_runtime::DeathWatch;
 
-use self::watching::{Watching};
+use self::watching::Watching;
 use crate::pairing::Pairing;
 use crate::ports::{GetPortView, Port, port_view};
 use crate::registry::PeerRegistry;

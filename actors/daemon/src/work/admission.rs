@@ -1,11 +1,11 @@
 //! The checks before anything is done for a client: of its packet, and of each of its test cases.
 
-use std::path::{Component, Path};
-use std::sync::{Arc};
 use std::env::consts::{ARCH, OS};
+use std::path::{Component, Path};
+use std::sync::Arc;
 
-use flotilla_execution::environment::{is_passed_on};
-use flotilla_messages::packet::{Engine, Native, SignedPacket, WorkPacket, PacketError};
+use flotilla_execution::environment::is_passed_on;
+use flotilla_messages::packet::{Engine, Native, PacketError, SignedPacket, WorkPacket};
 use flotilla_messages::untrusted::{NAME, SHORT, untrusted_text};
 use flotilla_messages::{Arg, Fingerprint, Part, ProcessSetup, Program, TestCase};
 use flotilla_store::engine::{Machine, runs_here};
@@ -20,7 +20,7 @@ pub struct AdmissionPolicy {
     /// The link's exporter value.
     pub exporter: [u8; 32],
     /// The libraries and the processor that engines find on this machine.
-    pub host: Arc<Machine>,
+    pub machine: Arc<Machine>,
 }
 
 /// Why a packet or a test case is refused. The text is sent to the client, whose own words are
@@ -71,20 +71,20 @@ pub fn admit(bytes: &[u8], policy: &AdmissionPolicy) -> Result<WorkPacket, Admis
         return Err(AdmissionError::OtherConnection);
     }
     if let Engine::Native(native) = &content.engine {
-        fits(native, &policy.host)?;
+        fits(native, &policy.machine)?;
     }
     Ok(content)
 }
 
 /// Checks whether programs can run here, as far as that is known before they have arrived.
-fn fits(native: &Native, host: &Machine) -> Result<(), AdmissionError> {
+fn fits(native: &Native, machine: &Machine) -> Result<(), AdmissionError> {
     if native.os != OS || !runs_here(&native.arch) {
         return Err(AdmissionError::OtherPlatform {
             os: native.os.clone(),
             arch: native.arch.clone(),
         });
     }
-    if let Some(lack) = host.lacks(native) {
+    if let Some(lack) = machine.lacks(native) {
         return Err(AdmissionError::Lacking(lack));
     }
     for probe in &native.probes {
@@ -217,7 +217,7 @@ pub(super) mod tests {
             client: name(1),
             own: name(2),
             exporter: [9; 32],
-            host: Arc::default(),
+            machine: Arc::default(),
         }
     }
 
@@ -309,7 +309,7 @@ pub(super) mod tests {
                 names.iter().map(|&name| name.into()).collect(),
             )
         };
-        let host = Arc::new(Machine::new(
+        let machine = Arc::new(Machine::new(
             [has(&["GLIBC_2.2.5", "GLIBC_2.31", "GLIBC_PRIVATE"])],
             2,
         ));
@@ -319,7 +319,7 @@ pub(super) mod tests {
                 ..packet()
             };
             let policy = AdmissionPolicy {
-                host: Arc::clone(&host),
+                machine: Arc::clone(&machine),
                 ..policy()
             };
             admit(&packet.sign(&key(1)).unwrap(), &policy).map(drop)

@@ -445,8 +445,8 @@ impl InputStore {
         };
         let lay = || {
             job.laying
-                .iter_mut()
-                .try_for_each(|laying| laying.take(unpacked))
+                .as_mut()
+                .map_or(Ok(()), |laying| laying.take(unpacked))
         };
         let (kept, laid) = rayon::join(keep, lay);
         kept?;
@@ -527,7 +527,7 @@ impl InputStore {
     pub fn lay_out(&mut self, id: LinkId, name: &str) -> Result<Option<Place>, StoreError> {
         let (job, store, paths) = self.job(id)?;
         let tmp = work(paths)?.join("tmp").join(name);
-        make_directory(&tmp).map_err(not_created(&tmp))?;
+        create_private_dirs(&tmp).map_err(not_created(&tmp))?;
         // An earlier layout that found damaged blobs has left its directory.
         if let Some(earlier) = job.tmp.replace(tmp.clone()) {
             remove(&earlier);

@@ -6,7 +6,6 @@
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use actix::Addr;
 use flotilla_messages::inputs::Pack;
 use flotilla_net::link::LinkId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};

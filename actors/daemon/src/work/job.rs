@@ -26,12 +26,11 @@ use flotilla_messages::port::activity::{JobActivity, Subject};
 use flotilla_messages::port::work::WorkMessage;
 use flotilla_messages::untrusted::{LONG, SHORT, untrusted_text};
 use flotilla_messages::{Exit, Extent, Fingerprint, Outcome, TestName};
-use flotilla_net::link::{Close, KEY_NOT_TRUSTED, Link, LinkEvent, LinkId, LinkNews, SendMessage};
+use flotilla_net::link::{Close, KEY_NOT_TRUSTED, LinkEvent, LinkNews, SendMessage};
 use flotilla_net::trust::TrustedKeys;
 use flotilla_os::process::RunId;
 use flotilla_os::unix_seconds;
-use flotilla_runtime::shell::{CoreActor, Timed, Timer};
-use flotilla_runtime::{reactor_now, runtime};
+use flotilla_runtime::{CoreActor, Timed, Timer, has_runtime, reactor_now};
 use flotilla_sandbox::confine::Confinement;
 use flotilla_sandbox::job_process::{BestConfinement, JobOwner, JobProcess, JobSetup, detect};
 use flotilla_store::workspace::Workspace;
@@ -201,7 +200,7 @@ impl WorkSession {
     }
 
     fn start(&mut self, run: RunId, place: &Place, context: &mut Context<Self>) {
-        if self.core.is_over() || !runtime::is_there() {
+        if self.core.is_over() || !has_runtime() {
             return;
         }
         let SessionDeps {
@@ -216,7 +215,7 @@ impl WorkSession {
         let setup = job_setup(run, packet, place, settings, *slots, confinement.clone());
         self.failures.root = Some(place.root.clone());
         let session = context.address();
-        let owner = JobOwner::of(move |kind| {
+        let owner = JobOwner::new(move |kind| {
             session.do_send(ExecutorEvent {
                 executor: ExecutorId(0),
                 kind,

@@ -1,4 +1,4 @@
-//! Adds up what the jobs of clients and this host's own runs do. No clock or actor.
+//! Adds up what the jobs of clients and this machine's own runs do. No clock or actor.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;

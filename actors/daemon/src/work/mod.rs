@@ -32,7 +32,7 @@ use std::time::{Duration, Instant};
 use actix::fut::{ready, wrap_future};
 use actix::{
     Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message,
-    ResponseActFuture, 
+    ResponseActFuture,
 };
 use flotilla_messages::Fingerprint;
 use flotilla_messages::inputs::Digest;
@@ -44,18 +44,17 @@ use flotilla_net::link::{
     ChangeOwner, Close, KEY_NOT_TRUSTED, Link, LinkEvent, LinkId, LinkNews, Listening, SendMessage,
 };
 use flotilla_net::trust::{Decision, TrustedKeys};
-use flotilla_runtime::shell::CoreActor;
-use flotilla_runtime::{DeathWatch, reactor_now};
+use flotilla_runtime::{CoreActor, DeathWatch, reactor_now};
 use flotilla_sandbox::confine::Confinement;
 use flotilla_store::engine::Machine;
 use tokio::sync::oneshot;
 
-use self::fetch::{MAX_SERVED};
+use self::fetch::MAX_SERVED;
 use self::input_store::{InputStore, StoreThread};
 use self::job::{DismissSession, GetJobActivity, SessionDeps, WorkSession};
-use self::logbook::{Logbook};
+use self::logbook::Logbook;
 use self::queue::{ClientQueue, Effect, Input, out_of_turn};
-use self::session::{Session};
+use self::session::Session;
 use self::sharing::{Demand, Sharing};
 use crate::local::LocalHandler;
 use crate::ports::{GetPortView, port_view};
@@ -120,9 +119,9 @@ pub(crate) struct DaemonParts {
 /// The actor that serves runners of trusted peers: the shell of `ClientQueue` and of `Sharing`.
 pub struct WorkHandler {
     own: Fingerprint,
-    host: Arc<Machine>,
+    machine: Arc<Machine>,
     deps: Rc<SessionDeps>,
-    /// Its reference count, minus one, is the number of peers that fetch blobs from here.
+    /// Each peer that fetches blobs from here holds a clone, so the reference count counts them.
     served: Rc<()>,
     sharing: Sharing,
     queue: ClientQueue,
@@ -188,7 +187,7 @@ pub struct ClientLoad {
     /// Whether no more tests of clients start.
     pub draining: bool,
 }
- 
+
 /// Asks for the load that clients put on this machine at this moment.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "ClientLoad")]
@@ -245,7 +244,7 @@ impl WorkHandler {
                 confinement.as_ref().is_ok_and(Confinement::has_own_network),
             ),
             queue: ClientQueue::new(settings.clients),
-            host: Arc::new(Machine::detect()),
+            machine: Arc::new(Machine::detect()),
             deps: Rc::new(SessionDeps {
                 trusted,
                 inputs: StoreThread::start(store_paths),
@@ -274,7 +273,7 @@ impl WorkHandler {
             client: client.key,
             own: self.own,
             exporter: client.exporter,
-            host: Arc::clone(&self.host),
+            machine: Arc::clone(&self.machine),
         };
         let patience = self.deps.settings.patience;
         let core = Session::new(reactor_now(), policy, patience, self.sharing.share().slots);
@@ -726,6 +725,3 @@ impl Handler<Stop> for WorkHandler {
         Box::pin(wrap_future::<_, Self>(stopped).map(|(), _, context| context.stop()))
     }
 }
-
-
-

@@ -82,9 +82,9 @@ mod tests {
 
     use super::*;
     use crate::work::admission::tests::{case, key, packet, policy};
-    use crate::work::patience::Patience;
     use crate::work::session::tests::handle;
     use crate::work::session::{Effect, Input, Session};
+    use crate::work::settings::Patience;
     use crate::work::sharing::Sharing;
 
     /// A session with a simulated pool, and with a client that assigns as many leases as it may.
@@ -100,7 +100,7 @@ mod tests {
         /// The time a message takes from the client to the session, or back.
         latency: Duration,
         length: Duration,
-        jobs: usize,
+        slots: usize,
         pool: VecDeque<RemoteLease>,
         running: usize,
         /// Tests that the client has not assigned yet. The fields from here on are the client's.
@@ -120,11 +120,11 @@ mod tests {
     }
 
     impl Loop {
-        fn new(jobs: u16, length: Duration, latency: Duration) -> Self {
+        fn new(slots: u16, length: Duration, latency: Duration) -> Self {
             let begun = Instant::now();
             Self {
-                session: Session::new(begun, policy(), Patience::default(), jobs),
-                sharing: Sharing::new(jobs, true),
+                session: Session::new(begun, policy(), Patience::default(), slots),
+                sharing: Sharing::new(slots, true),
                 now: Duration::ZERO,
                 begun,
                 events: BinaryHeap::new(),
@@ -132,7 +132,7 @@ mod tests {
                 order: 0,
                 latency,
                 length,
-                jobs: jobs.into(),
+                slots: slots.into(),
                 pool: VecDeque::new(),
                 running: 0,
                 left: 0,
@@ -174,7 +174,7 @@ mod tests {
         }
 
         fn start(&mut self) {
-            while self.running < self.jobs
+            while self.running < self.slots
                 && let Some(lease) = self.pool.pop_front()
             {
                 self.running += 1;

@@ -8,9 +8,7 @@ use std::collections::VecDeque;
 use std::num::NonZeroU16;
 
 use flotilla_messages::Fingerprint;
-use flotilla_messages::inputs::Digest;
-use flotilla_messages::port::work::{MAX_FETCHED, WorkMessage};
-use flotilla_messages::ticket::Ticket;
+use flotilla_messages::port::work::WorkMessage;
 use flotilla_net::link::{KEY_NOT_TRUSTED, LinkId, SHUTTING_DOWN};
 
 use super::ClientLoad;
@@ -67,7 +65,7 @@ pub enum Effect {
     },
     /// Tell a waiting client that this machine drains.
     TellDraining(LinkId),
-    /// It is this client's turn: notify it, and start its session.
+    /// Notify the client whose turn it is, and start its session.
     Begin(LinkId),
 
     /// Close the link of a client that waited, or that came after the stop. It has left the queue.
@@ -515,7 +513,8 @@ mod tests {
     #[test]
     fn clients_wait_until_draining_ends() {
         let mut bench = Bench::serial();
-        (0..2).for_each(|number| drop(bench.arrive(number)));
+        bench.arrive(0);
+        bench.arrive(1);
         assert_eq!(
             bench.take(Input::Drain(true))[..2],
             [Effect::Drain(true), Effect::TellDraining(link(1))]
@@ -626,7 +625,9 @@ mod tests {
                         model.retain(|waits| *waits != link(who));
                     }
                     Step::EndSession => bench.end_session(),
-                    Step::Running(who, running) => drop(bench.take(Input::Running { link: link(who), running })),
+                    Step::Running(who, running) => {
+                        bench.take(Input::Running { link: link(who), running });
+                    }
                     Step::Distrust(who) => {
                         let serves = bench.session.is_some_and(|session| key_of(session) == key(who));
                         bench.session_ends = false;

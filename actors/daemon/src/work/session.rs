@@ -87,7 +87,7 @@ pub enum Input {
     Recalled {
         /// The client's number of the lease.
         lease: u64,
-        /// Its test.
+        /// The test of the lease.
         case: Box<TestCase>,
     },
     /// Whether this machine drains.

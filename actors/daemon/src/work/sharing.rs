@@ -304,7 +304,7 @@ impl Sharing {
 enum Party {
     /// A client, by its link to the Work port.
     Client(LinkId),
-    /// A runner on this host, by its link to the Local port.
+    /// A runner on this machine, by its link to the Local port.
     Local(LinkId),
 }
 

@@ -19,8 +19,7 @@ use std::time::{Duration, Instant};
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message, MessageResult, Recipient};
 use ed25519_dalek::SigningKey;
 use flotilla_messages::{DatagramKind, Fingerprint, Label, MachineName, Presence};
-use flotilla_runtime::reactor_now;
-use flotilla_runtime::shell::{Timed, Timer};
+use flotilla_runtime::{Timed, Timer, reactor_now};
 
 use self::udp_thread::{Received, SharedCounters, UdpThread};
 use crate::membership::{
@@ -41,15 +40,15 @@ const MAILBOX: usize = 512;
 /// Delay before [`Notice::Missed`] is sent after the receiver of notices had no room.
 const TELL_AGAIN: Duration = Duration::from_secs(1);
 
-/// Announced properties of this host that may change.
+/// Announced properties of this machine that may change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct OwnState {
-    /// The number of tests that this host runs at a time.
+    /// The number of tests that this machine runs at a time.
     pub slots: u16,
-    /// The serial of this host's newest trust statement.
+    /// The serial of this machine's newest trust statement.
     pub serial: u64,
-    /// Whether `peerd pair` runs on this host.
+    /// Whether `peerd pair` runs on this machine.
     pub pairing: bool,
 }
 
@@ -63,7 +62,7 @@ impl OwnState {
     }
 }
 
-/// Announced properties of this host that stay the same while it runs.
+/// Announced properties of this machine that stay the same while it runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Announced {
     /// The number of this start, see [`Presence::boot`]: larger at every start.
@@ -74,13 +73,13 @@ pub struct Announced {
     pub work_port: u16,
     /// The TCP port for status, served by the StatusHandler.
     pub status_port: u16,
-    /// This host's name.
+    /// This machine's name.
     pub name: MachineName,
 }
 
 /// Inputs for starting [`Discovery`].
 pub struct DiscoverySetup {
-    /// This host's identity; it signs every datagram.
+    /// This machine's identity; it signs every datagram.
     pub key: SigningKey,
     /// The announced properties that stay the same.
     pub announced: Announced,
@@ -114,7 +113,7 @@ pub enum Notice {
         /// Why the peer is no longer listed.
         why: Why,
     },
-    /// A datagram with this host's key came from another start of a daemon. It may be a replay of an old one.
+    /// A datagram with this machine's key came from another start of a daemon. It may be a replay of an old one.
     OwnKey {
         /// The number of that start.
         boot: u64,
@@ -148,7 +147,7 @@ pub struct Census {
     pub counters: Counters,
     /// Counters of all datagrams.
     pub heard: DatagramCounters,
-    /// This host's own UDP port.
+    /// This machine's own UDP port.
     pub unicast_port: u16,
     /// The UDP port that all peers share.
     pub shared_port: u16,
@@ -167,11 +166,11 @@ pub enum DiscoveryError {
     Sockets(#[source] io::Error),
 }
 
-/// The actor that finds peers and announces this host to them.
+/// The actor that finds peers and announces this machine to them.
 pub struct Discovery {
     core: MembershipCore,
     capacity: usize,
-    /// The thread that owns the sockets; `None` once this host has left.
+    /// The thread that owns the sockets; `None` once this machine has left.
     udp_thread: Option<UdpThread>,
     unicast_port: u16,
     shared_port: u16,
@@ -189,7 +188,7 @@ impl Discovery {
     /// Starts discovery on the current arbiter, and the thread that reads the sockets.
     ///
     /// # Errors
-    /// [`DiscoveryError`] when this host's own sockets cannot be opened. An interface that cannot be used is only a
+    /// [`DiscoveryError`] when this machine's own sockets cannot be opened. An interface that cannot be used is only a
     /// warning in the log, and is retried later.
     pub fn start(setup: DiscoverySetup) -> Result<Addr<Self>, DiscoveryError> {
         let DiscoverySetup {

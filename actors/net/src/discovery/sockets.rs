@@ -17,7 +17,7 @@ const RECEIVE_BUFFER: usize = 256 << 10;
 /// The port, the groups and the interfaces through which the peers of one network find one another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Network {
-    /// The UDP port that all peers share, even several peers on one host.
+    /// The UDP port that all peers share, even several peers on one machine.
     pub port: u16,
     /// The IPv4 multicast group. Its range stays within an organization (239.0.0.0/8, RFC 2365).
     pub group_v4: Ipv4Addr,
@@ -200,7 +200,7 @@ impl InterfaceSockets {
     }
 }
 
-/// Opens a socket whose address other processes of this host may use as well. Without SO_REUSEADDR, the second peer
+/// Opens a socket whose address other processes of this machine may use as well. Without SO_REUSEADDR, the second peer
 /// would get EADDRINUSE.
 fn shared(address: SocketAddr) -> io::Result<Socket> {
     let socket = socket(address)?;

@@ -1,4 +1,4 @@
-//! Tests with several peers on this host, over real sockets on the loopback interface.
+//! Tests with several peers on this machine, over real sockets on the loopback interface.
 
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::time::{Duration, Instant};
@@ -224,7 +224,7 @@ async fn forged_replayed_and_foreign_datagrams_are_ignored_and_counted() {
     ] {
         stranger.send_to(bytes, own).unwrap();
     }
-    // Forged in this host's name: it counts as an echo, because only the key it names is compared.
+    // Forged in this machine's name: it counts as an echo, because only the key it names is compared.
     stranger.send_to(&announcement(11, 99), own).unwrap();
     let census = one
         .until("all are read", |c| c.heard.forged + c.heard.malformed >= 5)
@@ -252,7 +252,7 @@ async fn forged_replayed_and_foreign_datagrams_are_ignored_and_counted() {
     assert_eq!(census.peers[0].presence.sequence, 7);
 }
 
-/// Regression (amplification): with a forged source address, nobody can make a host send more to a victim than was sent
+/// Regression (amplification): with a forged source address, nobody can make a machine send more to a victim than was sent
 /// to the host.
 #[actix_rt::test]
 async fn a_reply_is_never_larger_than_what_asked_for_it_and_noise_has_none() {

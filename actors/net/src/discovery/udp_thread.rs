@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, PipeReader, PipeWriter, Read, Write};
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::os::fd::AsFd;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
@@ -24,7 +23,7 @@ const QUEUE: usize = 256;
 const AT_A_TIME: usize = 32;
 /// How often the list of interfaces is read.
 const LOOK_AGAIN: Duration = Duration::from_secs(5);
-/// Announcements are also broadcast on an interface if no datagram of another host arrived there through the group for
+/// Announcements are also broadcast on an interface if no datagram of another machine arrived there through the group for
 /// this long.
 const GROUP_SILENT: Duration = Duration::from_secs(900);
 
@@ -203,9 +202,9 @@ impl<F: Fn(Received) -> bool> Receiving<F> {
 struct Loop<F> {
     own: Own,
     interfaces: Vec<InterfaceSockets>,
-    /// All addresses of this host that discovery uses. A datagram from one of them did not cross a network.
+    /// All addresses of this machine that discovery uses. A datagram from one of them did not cross a network.
     addresses: BTreeSet<IpAddr>,
-    /// When the last datagram of another host arrived through the group, by interface index.
+    /// When the last datagram of another machine arrived through the group, by interface index.
     group_heard: BTreeMap<u32, Instant>,
     /// The last datagram sent to all, for interfaces that come up: the next announcement may be minutes away.
     last: Option<Vec<u8>>,
@@ -405,9 +404,9 @@ fn about(nic: &Nic, what: &str) -> String {
 
 /// Logs a failure once, until its error changes.
 fn warn(warned: &mut BTreeMap<String, String>, about: String, error: &io::Error) {
-    /// More than any host needs. If a host's addresses keep changing, warnings are repeated.
+    /// More than any host needs. If a machine's addresses keep changing, warnings are repeated.
     const MAX_WARNINGS: usize = 1024;
-    // A new IPv6 address cannot be used until the system knows that no other host has it.
+    // A new IPv6 address cannot be used until the system knows that no other machine has it.
     let is_new = error.kind() == io::ErrorKind::AddrNotAvailable;
     let error = error.to_string();
     if warned.get(&about) != Some(&error) {

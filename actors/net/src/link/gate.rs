@@ -379,7 +379,7 @@ impl<T: Default> HalfOpen<T> {
     }
 }
 
-/// Returns the network in which one host can easily take any address: 24 bits of IPv4, 64 bits of IPv6.
+/// Returns the network in which one machine can easily take any address: 24 bits of IPv4, 64 bits of IPv6.
 pub fn network(address: IpAddr) -> IpAddr {
     match address {
         IpAddr::V4(ip) => Ipv4Addr::from_bits(ip.to_bits() >> 8 << 8).into(),
@@ -396,7 +396,7 @@ struct SharedRecords {
     accepted: u64,
     /// For each trusted key, the address of its last link, and when that came up.
     last_links: BTreeMap<Fingerprint, (IpAddr, Instant)>,
-    /// The same links by their address, which is looked up for every connection that a stranger opens.
+    /// These links by their address, which is looked up for every connection that a stranger opens.
     keys_at: BTreeSet<(IpAddr, Fingerprint)>,
     failed_dials: StrangerLog<IpAddr>,
 }

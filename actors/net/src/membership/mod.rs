@@ -9,7 +9,7 @@
 //! if at most 20 peers are known. A datagram that is not newer than the newest one of its key is a replay.
 //!
 //! Limits: The table is bounded. A flood of new identities displaces unproven ones, the longest silent first. It can
-//! lengthen this host's interval to 300 s and delay dials of strangers, nothing more. Every announcement contains its
+//! lengthen this machine's interval to 300 s and delay dials of strangers, nothing more. Every announcement contains its
 //! interval, so no peer counts as gone because others know fewer peers than it does.
 
 use std::collections::BTreeMap;
@@ -40,7 +40,7 @@ const REPLY_PAUSE: Duration = Duration::from_secs(4);
 /// Maximum random delay of a reply to an announcement that went to all, so that the replies of many peers do not
 /// collide.
 const REPLY_DELAY: Duration = Duration::from_secs(1);
-/// Maximum random delay of a reply to an announcement that went to this host alone: no other host replies.
+/// Maximum random delay of a reply to an announcement that went to this machine alone: no other machine replies.
 const DIRECT_REPLY_DELAY: Duration = Duration::from_millis(100);
 /// The first announcement is sent within this time.
 const FIRST_ANNOUNCE: Duration = Duration::from_millis(200);
@@ -58,7 +58,7 @@ const RELINK: Duration = Duration::from_secs(1);
 /// The settings of the core.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// This host's own key. Its datagrams are echoes.
+    /// This machine's own key. Its datagrams are echoes.
     pub own: Fingerprint,
     /// Addresses of peers to which announcements are also sent by unicast, for networks without multicast and
     /// broadcast.
@@ -74,7 +74,7 @@ pub enum Way {
     Group,
     /// By broadcast to a network.
     Broadcast,
-    /// By unicast, to this host alone.
+    /// By unicast, to this machine alone.
     Direct,
 }
 
@@ -92,13 +92,13 @@ pub enum Input {
     },
     /// The owner of the links reports.
     Link(LinkFeedback),
-    /// What this host announces about itself has changed.
+    /// What this machine announces about itself has changed.
     OwnChanged,
     /// Announcements are sent to this address by unicast from now on, too.
     AddStaticPeer(SocketAddr),
     /// Only time has passed; see [`MembershipCore::deadline`].
     Tick,
-    /// This host leaves the network.
+    /// This machine leaves the network.
     Stop,
 }
 
@@ -178,7 +178,7 @@ pub enum Effect {
 /// Counters of datagrams with a good signature that announced nothing new.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
-    /// This host's own datagrams.
+    /// This machine's own datagrams.
     pub own: u64,
     /// Datagrams older than the newest of their key, or repeated after the peer left.
     pub replayed: u64,
@@ -191,7 +191,7 @@ pub struct Counters {
 #[derive(Clone, Copy, Debug)]
 struct PlannedReply {
     to: SocketAddr,
-    /// The announcement went to this host alone.
+    /// The announcement went to this machine alone.
     direct: bool,
 }
 
@@ -201,7 +201,7 @@ pub struct MembershipCore {
     settings: Settings,
     random: fastrand::Rng,
     table: PeerTable,
-    /// When the next announcement is due; `None` once this host has left.
+    /// When the next announcement is due; `None` once this machine has left.
     next_announce: Option<Instant>,
     last_announce: Option<Instant>,
     /// The interval that was promised last, in seconds.
@@ -429,7 +429,7 @@ impl MembershipCore {
         effects.extend(updated.map(Effect::Updated));
         if datagram.kind == DatagramKind::Announce {
             let direct = way == Way::Direct;
-            // A peer that has this host's address in its configuration may receive nothing else from here.
+            // A peer that has this machine's address in its configuration may receive nothing else from here.
             if direct || arrived {
                 let to = with_port(from, presence.unicast_port);
                 self.reply(now, fingerprint, PlannedReply { to, direct });

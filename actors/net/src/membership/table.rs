@@ -12,7 +12,7 @@ use crate::{canonical, is_link_local};
 const MISSED: u32 = 3;
 /// How long a peer that is gone is remembered, so that its old datagrams are recognized as replays.
 const REMEMBERED: Duration = Duration::from_secs(600);
-/// Maximum number of addresses kept for a peer. A host with more addresses can be reached at one of these.
+/// Maximum number of addresses kept for a peer. A machine with more addresses can be reached at one of these.
 const MAX_ADDRESSES: usize = 4;
 
 /// A peer, with the fields that only the core needs.
@@ -79,7 +79,7 @@ impl Entry {
         !known
     }
 
-    /// Notes that a copy of the newest datagram came from this address: the host has several addresses, or another host
+    /// Notes that a copy of the newest datagram came from this address: the host has several addresses, or another machine
     /// repeats what it received. Such an address comes last and never displaces another one. Returns whether it was
     /// added.
     pub(super) fn heard_also_from(&mut self, address: SocketAddr, now: Instant) -> bool {
@@ -196,8 +196,8 @@ impl PeerTable {
         self.live
     }
 
-    /// Returns the number of present peers that are no strangers. Only they may make this host quieter: anybody can make
-    /// up keys, and a machine that has rotated its key must hear this host before it can present the handover.
+    /// Returns the number of present peers that are no strangers. Only they may make this machine quieter: anybody can make
+    /// up keys, and a machine that has rotated its key must hear this machine before it can present the handover.
     pub(super) fn count_proven(&self) -> usize {
         self.proven
     }
@@ -283,7 +283,7 @@ impl PeerTable {
     }
 }
 
-/// The state of the link between this host and a peer.
+/// The state of the link between this machine and a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Contact {
     /// No dial has been requested since the peer appeared.
@@ -321,7 +321,7 @@ pub struct Peer {
     pub last_heard: Instant,
     /// The state of its link.
     pub contact: Contact,
-    /// Whether it announces itself to this host by unicast, so that other peers may not hear it.
+    /// Whether it announces itself to this machine by unicast, so that other peers may not hear it.
     pub distant: bool,
 }
 

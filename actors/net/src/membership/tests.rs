@@ -75,7 +75,7 @@ fn seconds(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
-/// A host, whose times are those since it began.
+/// A machine, whose times are those since it began.
 struct Host {
     core: MembershipCore,
     begun: Instant,

@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_changes_of_one_file_the_later_is_tried_again() {
+    fn the_later_of_two_changes_of_one_file_is_tried_again() {
         let (_dir, home, mut ledger) = new();
         ledger.handle(NOW, Input::Tick);
         let name = Fingerprint::of(&key(1));

@@ -208,7 +208,7 @@ impl WorkPort {
             client,
             own,
             exporter: exporter(socket),
-            host: Arc::default(),
+            machine: Arc::default(),
         };
         let session = Session::new(
             room.now,

@@ -15,10 +15,9 @@ use flotilla_net::link::LinkId;
 use proptest::prelude::*;
 
 use crate::work::admission::tests::{case, key, packet, policy};
-use crate::work::patience::Patience;
 use crate::work::session::{Effect, Input, Session};
+use crate::work::settings::Patience;
 use crate::work::sharing::{self, Sharing};
-use crate::work::*;
 
 const SLOTS: u16 = 2;
 /// Two slots, and a queue of eight.

@@ -334,7 +334,7 @@ async fn half_open_connections_are_few_and_give_way() {
     still_serves(&mut a, &mut b, &listening).await;
 }
 
-#[cfg(target_os = "linux")] // Elsewhere 127.0.1.1 is not an address of this host.
+#[cfg(target_os = "linux")] // Elsewhere 127.0.1.1 is not an address of this machine.
 #[actix_rt::test]
 async fn a_slow_peer_that_was_linked_before_keeps_its_place_against_many_networks() {
     let (mut a, mut b) = Peer::pair();
