@@ -291,9 +291,6 @@ impl Network {
                 let cache = cache_directory()
                     .unwrap_or_else(|| request.root.join(".flotilla"))
                     .join("inputs");
-                if let Some(Err(error)) = cache.parent().map(flotilla_os::create_dirs) {
-                    log::debug!("no directory for the digests of inputs: {error}");
-                }
                 let identity = Arc::new(Identity::anonymous());
                 (
                     Found {

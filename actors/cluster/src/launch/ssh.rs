@@ -19,10 +19,9 @@ use flotilla_net::link::{WORKER, find_line};
 use tokio::io::AsyncWriteExt;
 use tokio::time::timeout;
 
-use super::LaunchError;
 use super::binaries::{Binaries, WorkerBinary, platform};
-use super::options::{LaunchOptions, SshHost, SshOptions};
 use super::process::{self, CommandStream, CommandWatch};
+use super::{LaunchError, LaunchOptions, SshHost, SshOptions};
 
 const HOST: &str = "flotilla-host";
 const SEND: &str = "flotilla-send";

@@ -23,8 +23,8 @@ use flotilla_scheduler::peers::{RunParts, StopPeers};
 use flotilla_scheduler::{HowMany, PeersWanted, Rated, Rates, Scheduler, TimeLeft};
 use flotilla_store::inputs::{ScanError, StatCache, scan};
 
+use super::PeersOptions;
 use super::core::{Effect, Input, PeersCore};
-use super::options::PeersOptions;
 use super::worth::{ESTIMATE_EVERY, JoinTime, is_worthwhile};
 use crate::daemon_client::PeerChange;
 use crate::launch::Launchers;
@@ -107,10 +107,6 @@ struct Scans {
 
 impl Peers {
     /// Creates the actor for a run in the tree at `root`.
-    #[expect(
-        clippy::too_many_arguments,
-        reason = "it is called once, where a run is wired"
-    )]
     pub fn new(
         peers: PeersOptions,
         root: &Path,
@@ -556,7 +552,7 @@ impl Handler<PeerChange> for Peers {
             }
             // No peer is dialled before the inputs are known.
             PeerChange::Distrusted { key, .. } => {
-                self.options.peers.retain(|known| known.key != Some(key))
+                self.options.peers.retain(|known| known.key != Some(key));
             }
             PeerChange::Usable(target) => {
                 let known = self

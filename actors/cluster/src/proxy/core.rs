@@ -172,9 +172,9 @@ enum ProxyState {
 /// A lease without an answer.
 #[derive(Debug)]
 enum Out {
-    /// Its case is being made.
+    /// The case is being made.
     Making,
-    /// The peer has it.
+    /// The peer has the case.
     There {
         case: Box<TestCase>,
         withdrawn: bool,

@@ -54,9 +54,9 @@ struct ExchangePeer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SourceState {
     Waits,
-    /// It gets the blob from this machine.
+    /// The blob comes from this machine.
     Own,
-    /// It fetches the blob from that peer.
+    /// The blob is fetched from that peer.
     From(ExecutorId),
 }
 

@@ -44,11 +44,11 @@ pub enum GatewayEvent {
     Said(WorkMessage),
     /// The service lacks this many bytes of inputs.
     Lacks(u64),
-    /// Some of them were sent.
+    /// Some of the lacking inputs were sent.
     Sent {
-        /// Their size on the wire, in bytes.
+        /// The size on the wire, in bytes.
         packed: u64,
-        /// Their own size.
+        /// The size before compression, in bytes.
         unpacked: u64,
     },
     /// An input has changed since the scan; the reason. Nothing follows.

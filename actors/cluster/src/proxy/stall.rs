@@ -23,7 +23,7 @@ pub(super) enum Awaited {
     Turn,
     /// The end of its draining.
     Drain,
-    /// Its offer to take tests.
+    /// The peer's offer to take tests.
     Ready,
     /// The result of any test that it has.
     Result,

@@ -27,9 +27,9 @@ pub struct Target {
 pub enum Reach {
     /// At the Work port of its daemon.
     Port(SocketAddr),
-    /// It is a worker that the run starts.
+    /// As a worker that the run starts.
     Worker(WorkerStart),
-    /// It is a service behind the run's [`Gateway`](super::Gateway).
+    /// As a service behind the run's [`Gateway`](super::Gateway).
     Gateway,
 }
 
@@ -52,12 +52,10 @@ impl Reach {
 impl Target {
     /// Returns the peer that this machine's daemon reports, if it can be used.
     pub fn reported(peer: &PeerView, names: &PeerNames<'_>) -> Option<Self> {
-        let address = peer
-            .address
-            .as_deref()
-            .filter(|_| peer.obstacle.is_none())?
-            .parse()
-            .ok()?;
+        if peer.obstacle.is_some() {
+            return None;
+        }
+        let address = peer.address.as_deref()?.parse().ok()?;
         Some(Self {
             name: names.name(peer),
             reach: Reach::Port(address),

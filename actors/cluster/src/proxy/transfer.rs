@@ -17,7 +17,7 @@ pub enum Input {
     Queue {
         /// At least one.
         digests: Vec<Digest>,
-        /// Their total size, unpacked.
+        /// The total size of the blobs, unpacked.
         bytes: u64,
     },
     /// The peer requests large blobs. They wait for the batches before them: only then can this peer get them from another
@@ -276,7 +276,7 @@ mod tests {
                     match effect {
                         Effect::Send(digests) => {
                             prop_assert!(!busy && !stopped);
-                            sent = sent + 1;
+                            sent += 1;
                             busy = true;
                             prop_assert_eq!(digests, vec![blob(sent)]);
                         }

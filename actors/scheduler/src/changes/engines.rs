@@ -62,12 +62,6 @@ impl WatchedEngines {
         for file in self.files(None) {
             file.read_original(&mut cache);
         }
-        if !cache.is_empty()
-            && let Some(directory) = path.parent()
-            && let Err(error) = flotilla_os::create_dirs(directory)
-        {
-            log::debug!("cannot create {}: {error}", directory.display());
-        }
         if let Err(error) = cache.save() {
             log::info!("the next run will read the engine again: {error}");
         }

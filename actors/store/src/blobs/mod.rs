@@ -24,7 +24,6 @@
 
 mod files;
 mod ledger;
-mod packed;
 #[cfg(test)]
 mod tests;
 
@@ -41,10 +40,13 @@ use flotilla_os::is_damage;
 use flotilla_os::unix_nanos;
 use rayon::prelude::*;
 
-use self::files::{Incoming, Indexed, PACKS, index, is_intact, pack_names, packs, path, set_used};
+pub use self::files::Body;
+use self::files::{
+    Incoming, Indexed, PACKS, index, is_intact, pack_file, pack_names, packs, path, read_body,
+    set_used,
+};
 pub use self::ledger::PinId;
 use self::ledger::{BlobLedger, BlobPlace, Pinned, Unit, day, plan_compaction};
-pub use self::packed::Body;
 use crate::Findings;
 use crate::disk::{DirectoryLock, DiskError, create_directory, remove_file};
 
@@ -337,7 +339,7 @@ impl BlobStore {
 
     /// Writes a pack. All its parts must be complete, new and verified.
     fn keep_pack(&mut self, pack: &Pack, unpacked: &Unpacked) -> Result<(), BlobError> {
-        let (name, bytes) = packed::file(pack, unpacked);
+        let (name, bytes) = pack_file(pack, unpacked);
         let unit = Unit::Pack(name);
         self.keep(unit, &bytes)?;
         let blobs = unpacked.parts().map(|part| (part.digest, part.total));
@@ -369,9 +371,12 @@ impl BlobStore {
 
     /// Discards the incomplete blobs of this owner, for example when its connection ends.
     pub fn abandon(&mut self, owner: Owner) {
-        for (_, begun) in self.begun.extract_if(.., |(sender, _), _| *sender == owner) {
-            self.ledger.release(begun.total);
-        }
+        self.begun.retain(|(sender, _), begun| {
+            if *sender == owner {
+                self.ledger.release(begun.total);
+            }
+            *sender != owner
+        });
     }
 
     /// Returns the content of a blob, verified; `None` if the blob is not in the store or turns out to be damaged.
@@ -418,7 +423,7 @@ impl BlobStore {
             return Ok(Some(body));
         }
         let path = path(&self.dir, Unit::Pack(pack.0));
-        let loaded = match File::open(&path).and_then(|mut file| packed::load(&mut file, &pack.0)) {
+        let loaded = match File::open(&path).and_then(|mut file| read_body(&mut file, &pack.0)) {
             Err(error) if !is_damage(&error) => {
                 return Err(DiskError::at("read", &path)(error).into());
             }
@@ -740,7 +745,7 @@ impl BlobStore {
         // Everything is written before anything is removed, so that a full disk costs no blob.
         let mut written = Vec::new();
         for (used, parts) in days.into_values() {
-            let (name, bytes) = pack_file(&parts)
+            let (name, bytes) = repack(&parts)
                 .map_err(io::Error::other)
                 .map_err(DiskError::at("compact", &self.dir))?;
             let mut incoming = Incoming::create(self.incoming_path())?;
@@ -766,11 +771,11 @@ impl BlobStore {
 }
 
 /// Returns the name and the content of a pack file with these blobs.
-fn pack_file(parts: &[PackPart<'_>]) -> Result<(Digest, Vec<u8>), PackError> {
+fn repack(parts: &[PackPart<'_>]) -> Result<(Digest, Vec<u8>), PackError> {
     let mut packer = Packer::new()?;
     parts.iter().try_for_each(|part| packer.add(*part))?;
     let pack = packer.finish()?;
-    Ok(packed::file(&pack, &pack.unpack()?))
+    Ok(pack_file(&pack, &pack.unpack()?))
 }
 
 /// Reads all files of the store in this directory, on all cores, and removes the damaged ones.
@@ -803,7 +808,7 @@ pub fn verify_store(dir: &Path) -> Result<Findings, BlobError> {
             Ok(true) => Ok(None),
             // The process that has the store open has just evicted the file.
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(error) if !is_damage(&error) => Err(DiskError::at("read", &path)(error).into()),
+            Err(error) if !is_damage(&error) => Err(DiskError::at("read", &path)(error)),
             _ => remove_file(&path).map(|()| Some(path)),
         }
     };

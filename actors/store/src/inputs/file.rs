@@ -139,7 +139,7 @@ mod tests {
                 .open(&path)
                 .unwrap()
                 .write_all(b"x")
-                .unwrap()
+                .unwrap();
         };
         for changes in 0..5 {
             fs::write(&path, vec![b'x'; 3 * BUFFER]).unwrap();
@@ -174,9 +174,9 @@ mod tests {
         let change = |shrink: bool| {
             let file = File::options().write(true).open(&path).unwrap();
             if shrink {
-                file.set_len(1).unwrap()
+                file.set_len(1).unwrap();
             } else {
-                (&file).write_all(b"y").unwrap()
+                (&file).write_all(b"y").unwrap();
             }
         };
         for shrink in [true, false] {

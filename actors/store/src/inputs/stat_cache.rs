@@ -81,19 +81,10 @@ impl StatCache {
         Ok(())
     }
 
-    /// Returns the path of the file.
-    pub fn path(&self) -> &Path {
-        &self.path
-    }
-
     /// Returns the number of files in the cache.
-    pub fn len(&self) -> usize {
+    #[cfg(test)]
+    pub(super) fn len(&self) -> usize {
         self.records.len()
-    }
-
-    /// Whether the cache is empty.
-    pub fn is_empty(&self) -> bool {
-        self.records.is_empty()
     }
 
     /// Returns the digest of a file, if the file has not changed since.
@@ -266,12 +257,14 @@ mod tests {
 
     #[test]
     fn nothing_new_is_not_written() {
-        let mut cache = StatCache::load("/nowhere/cache");
+        let no_directory = tempfile::NamedTempFile::new().unwrap();
+        let path = no_directory.path().join("cache");
+        let mut cache = StatCache::load(&path);
         cache.save().unwrap();
         cache.absorb(vec![record(1, today())]);
         let error = cache.save().unwrap_err().to_string();
         assert!(
-            error.starts_with("cannot write /nowhere/cache: "),
+            error.starts_with(&format!("cannot write {}: ", path.display())),
             "{error}"
         );
     }

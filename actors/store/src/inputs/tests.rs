@@ -342,7 +342,7 @@ fn a_damaged_cache_costs_time_and_nothing_else() {
     let path = store.path().join("stat-cache");
     fs::write(&path, "FLSTAT\0\x01 and nonsense").unwrap();
     let mut cache = StatCache::load(&path);
-    assert!(cache.is_empty());
+    assert_eq!(cache.len(), 0);
     assert_eq!(
         scan(&files.choose(&["a"]), &mut cache).unwrap().counts.read,
         1

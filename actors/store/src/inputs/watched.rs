@@ -2,7 +2,7 @@
 
 #![allow(
     clippy::disallowed_methods,
-    reason = "these files are the kernel's, in /proc, /sys and /device"
+    reason = "a watch reads only the files that the scan or the user has named"
 )]
 
 use std::fs;

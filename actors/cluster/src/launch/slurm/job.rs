@@ -17,10 +17,9 @@ use flotilla_store::digest_of;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
-use crate::launch::LaunchError;
 use crate::launch::binaries::{Binaries, WorkerBinary};
-use crate::launch::options::SlurmOptions;
 use crate::launch::process::{self, CommandStream};
+use crate::launch::{LaunchError, SlurmOptions};
 
 /// The maximum time for a command of Slurm. They try for a while to reach a controller that is down.
 pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
@@ -109,7 +108,9 @@ impl SlurmJob {
             .join("slurm")
             .join(RunId::random().to_string());
         if let Err(error) = lay_out(&dir, &copies, file) {
-            let _ = fs::remove_dir_all(&dir);
+            if let Err(error) = fs::remove_dir_all(&dir) {
+                log::debug!("cannot remove {}: {error}", dir.display());
+            }
             return Err(LaunchError::file("write to", &dir)(error));
         }
         let mut argv = with_plain_environment(&["/bin/sh", "-c", REAPER, "flotilla-slurm-reaper"]);
@@ -139,7 +140,9 @@ impl SlurmJob {
 
     /// Cancels the job, and removes its directory.
     pub(super) async fn cancel(mut self) {
-        let _ = self.reaper.shutdown().await;
+        if let Err(error) = self.reaper.shutdown().await {
+            log::debug!("the reaper of Slurm job {} is gone: {error}", self.id);
+        }
         let ended = timeout(CANCEL_TIMEOUT, self.reaper.read_to_end(&mut Vec::new())).await;
         log::debug!("the cancellation of Slurm job {}: {ended:?}", self.id);
     }
@@ -213,21 +216,14 @@ fn copy(binary: &WorkerBinary, dir: &Path) -> io::Result<PathBuf> {
         .is_ok_and(|found| other_owner(&found).is_none());
     let content = || flotilla_os::open(&path).and_then(|mut file| digest_of(&mut file));
     if is_ours && content().is_ok_and(|digest| binary.has(digest)) && which::which(&path).is_ok() {
-        let _ = flotilla_os::open(&path).and_then(|file| file.set_modified(SystemTime::now()));
+        if let Err(error) =
+            flotilla_os::open(&path).and_then(|file| file.set_modified(SystemTime::now()))
+        {
+            log::debug!("cannot record the use of {}: {error}", path.display());
+        }
         return Ok(path);
     }
-    for entry in fs::read_dir(dir)?
-        .flatten()
-        .filter(|it| it.file_name().as_encoded_bytes().starts_with(b"runner-"))
-    {
-        if entry
-            .metadata()
-            .and_then(|it| it.modified())
-            .is_ok_and(|then| then.elapsed().is_ok_and(|age| age > BINARY_AGE))
-        {
-            let _ = fs::remove_file(entry.path());
-        }
-    }
+    remove_old_copies(dir)?;
     let programs = WriteRoot::open(dir)?;
     let mut draft = programs.draft(binary.name.as_ref(), 0o700)?;
     io::copy(&mut flotilla_os::open(&binary.path)?, &mut draft.file)?;
@@ -236,6 +232,22 @@ fn copy(binary: &WorkerBinary, dir: &Path) -> io::Result<PathBuf> {
         .set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o755))?;
     draft.replace()?;
     Ok(path)
+}
+
+/// Removes the copies of the program that have not been used for [`BINARY_AGE`].
+fn remove_old_copies(dir: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(dir)?.flatten() {
+        let is_copy = entry.file_name().as_encoded_bytes().starts_with(b"runner-");
+        let used = entry.metadata().and_then(|found| found.modified());
+        let is_old = used.is_ok_and(|used| used.elapsed().is_ok_and(|age| age > BINARY_AGE));
+        if is_copy
+            && is_old
+            && let Err(error) = fs::remove_file(entry.path())
+        {
+            log::debug!("cannot remove {}: {error}", entry.path().display());
+        }
+    }
+    Ok(())
 }
 
 /// Creates a directory unless it exists, and checks that only this user and root can replace the user's files in it.
