@@ -109,7 +109,9 @@ mod tests {
                         unpacked: size as u32,
                         data: Vec::new(),
                     },
-                    bytes, ); });
+                    bytes,
+                );
+            });
         };
         find(MAX_PACK_SIZE, 0);
         assert_eq!(packing.effort(), Effort::Least);
