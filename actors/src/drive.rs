@@ -32,7 +32,7 @@ const HISTORY: Duration = Duration::from_millis(20);
 const STOPPED: Duration = Duration::from_secs(15);
 
 /// Runs the tests to the end in a new actor system. Blocks. Call it on the main thread: see
-/// [`orphans`](flotilla_os::process).
+/// [`Orphans`].
 ///
 /// # Errors
 /// [`RunError`]. No test process is left behind in any case.

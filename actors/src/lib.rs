@@ -1,6 +1,6 @@
 //! One run: listing, scheduling, executors and verdicts, wired together and watched.
 //!
-//! [`drive`] is the place to begin. It starts the aggregator, the scheduler and this machine's executor, waits for the end
+//! [`drive()`] is the place to begin. It starts the aggregator, the scheduler and this machine's executor, waits for the end
 //! of the run while it attends to signals and keys, and leaves no process behind.
 //!
 //! A local run needs nothing that is only for Linux. So this crate knows peers only as a

@@ -193,7 +193,7 @@ impl ProcessGuards {
             Some(reaper) if all_gone => reaper.dismiss(),
             // Dropping the guard makes the reaper kill what is left.
             Some(_) => {
-                log::warn!("some processes do not exit; the reaper keeps trying to kill them")
+                log::warn!("some processes do not exit; the reaper keeps trying to kill them");
             }
             None => {}
         }

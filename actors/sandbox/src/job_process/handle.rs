@@ -27,7 +27,7 @@ use tokio::sync::{Notify, oneshot, watch};
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
-use super::protocol::{JobEvent, JobOrder, JobSetup, LARGE, PIPE, UNFIT};
+use super::{JobEvent, JobOrder, JobSetup, LARGE, PIPE, UNFIT};
 use crate::confine::Confinement;
 
 /// The maximum time for a job process to start.
@@ -69,16 +69,16 @@ impl JobOwner {
 /// Why a job process has not done what it was started for.
 #[derive(Debug, thiserror::Error)]
 pub enum JobProcessError {
-    /// The system refuses to start it.
+    /// The system refuses to start the process.
     #[error("cannot start a job process: {0}")]
     Start(#[source] io::Error),
-    /// It has not become ready in time.
+    /// The process has not become ready in time.
     #[error("cannot start a job process: it does not answer")]
     Silent,
-    /// It has failed, and has given this reason.
+    /// The process or its command has failed, for this reason.
     #[error("{0}")]
     Failed(String),
-    /// The directory for its temporary files cannot be created.
+    /// The directory for temporary files cannot be created.
     #[error("cannot create {}: {}", .0.display(), .1)]
     Scratch(PathBuf, #[source] io::Error),
 }
@@ -163,9 +163,10 @@ impl JobProcess {
                 Ok(()) => "the job process has ended".to_owned(),
                 Err(error) => format!("cannot read from the job process: {error}"),
             });
-            // A death counts against the tests that were running. It is none if no test can have caused it.
+            // A death counts against the tests that were running. An end that no test can have caused is no death.
             let unfit = matches!(exit, Ok(Ok(status)) if status.code() == Some(UNFIT.into()));
-            let death = (!unfit && !shared.open.borrow().is_empty()).then_some(Death::JobProcess);
+            let has_tests = !shared.open.borrow().is_empty();
+            let death = (has_tests && !unfit).then_some(Death::JobProcess);
             (shared.owner.events)(ExecutorEventKind::end(death, reason));
             drop(ending);
         });
@@ -344,7 +345,7 @@ impl JobChannel {
             }
             JobEvent::OutputStarts(test) => viewer.iter().for_each(|viewer| viewer.starts(&test)),
             JobEvent::Printed(to, bytes) => {
-                viewer.iter().for_each(|viewer| viewer.prints(to, &bytes))
+                viewer.iter().for_each(|viewer| viewer.prints(to, &bytes));
             }
             JobEvent::OutputEnds => viewer.iter().for_each(|viewer| viewer.ends()),
             JobEvent::TrialFailed(reason) => trial_failed(reason),

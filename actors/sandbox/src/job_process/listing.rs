@@ -8,8 +8,8 @@ use flotilla_messages::port::work::RemoteLease;
 use flotilla_messages::{Arg, ListCommand, ListOutput, Program, TestCase, TestName};
 use flotilla_os::process::{Launcher, RunId, scratch};
 
+use super::JobSetup;
 use super::handle::{JobProcessError, ReadyJob};
-use super::protocol::JobSetup;
 use crate::confine::Confinement;
 
 /// Runs a command as the only test of a job process, in the root and with the environment of `launcher`. `job_process`

@@ -10,7 +10,7 @@ use flotilla_messages::{Exit, Output};
 use flotilla_os::process::{Launch, Launcher, Limits, StopSwitch, Worker};
 use signal_hook::consts::{SIGILL, SIGSYS};
 
-use super::protocol::JobSetup;
+use super::JobSetup;
 
 /// The lease in the marker of the probe's processes. No well-behaved client uses this number.
 const PROBE: LeaseId = LeaseId(u64::MAX);

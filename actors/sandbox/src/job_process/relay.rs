@@ -21,7 +21,7 @@ use flotilla_os::files::DiskSpace;
 use flotilla_os::process::{Launcher, Orphans};
 use tokio::sync::Notify;
 
-use super::protocol::{JobEvent, JobOrder, JobSetup, PIPE, read_frame};
+use super::{JobEvent, JobOrder, JobSetup, PIPE, read_frame};
 use crate::limits::Excess;
 
 /// The size of the largest file of a client that is read, in MiB: expected output, or a part of a generated file.
@@ -51,7 +51,7 @@ pub(super) fn serve(setup: JobSetup, orders: File) -> io::Result<()> {
         && let Some(dir) = setup.confinement.write.first().cloned()
     {
         review = Some(Arc::new(move |_, result| {
-            blame_full_disk(result, &dir, limits.free_disk)
+            blame_full_disk(result, &dir, limits.free_disk);
         }));
     }
     let root = match setup.client {

@@ -18,8 +18,8 @@ use rustix::process::{
 };
 
 use super::probes::{self, ProbeError};
-use super::protocol::{JobSetup, UNFIT, read_frame};
 use super::relay;
+use super::{JobSetup, UNFIT, read_frame};
 use crate::confine::{ConfineError, Doing};
 use crate::limits::{Excess, JobLimits, LimitWatch};
 
