@@ -52,12 +52,12 @@ fn a_pass_is_taken_from_the_cache_although_the_run_writes_into_the_tree() {
 }
 
 #[test]
-fn a_missing_loader_is_named() {
+fn a_worker_without_a_c_library_is_explained() {
     let Some(site) = site(&[]) else { return };
     let tree = Fixture::with(&[("a", "exit 0")]);
     says(
         &site.ran(&tree.root(), &THERE),
         5,
-        &["its interpreter or loader does not"],
+        &["C library may be older or missing", "--worker-binaries"],
     );
 }
