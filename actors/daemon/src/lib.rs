@@ -4,7 +4,7 @@
 //!            Local port      Work port       Status port          UDP
 //!                │               │                │                │
 //!          LocalHandler     WorkHandler     StatusHandler      Discovery
-//!            │   │  └─────────────┴─ListenerState─┘ ▲  │           ▲ │
+//!            │   │  └─────────────┴──GetPortView──┘ ▲  │           ▲ │
 //!   Command  │   └──GetPeers─▶ PeerRegistry ──Dial──┘  │           │ │ Notice
 //!            ▼                    │   ▲ ▲              │           │ │
 //!        TrustStore ───Decision───┼───┘ └──LinkReport──┘           │ │

@@ -259,7 +259,7 @@ impl Ports {
             }
             // Some file systems cannot hold sockets.
             Err(error) => {
-                log::info!(target: "daemon", "cannot listen on {}: {error}", socket.display())
+                log::info!(target: "daemon", "cannot listen on {}: {error}", socket.display());
             }
         }
         if let Some(address) = settings.local {

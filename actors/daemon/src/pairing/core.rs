@@ -149,7 +149,7 @@ impl PairingCore {
             }
             (Input::Candidates(candidates), Some(session)) => session.list(candidates),
             (Input::Message { link, message }, Some(session)) => {
-                session.message(now, self.own, link, message, effects)
+                session.message(now, self.own, link, message, effects);
             }
             (Input::Ended { link, end }, Some(session)) => {
                 if link == LinkId::Dialled(self.dials)
@@ -161,7 +161,7 @@ impl PairingCore {
                 }
             }
             (Input::Compared { attempt, same }, Some(session)) => {
-                session.compared(now, attempt, same, effects)
+                session.compared(now, attempt, same, effects);
             }
             (Input::Approved { refusal }, Some(session)) => session.approved(now, refusal),
         }
@@ -530,7 +530,7 @@ impl PairingSession {
                 self.approve_if_confirmed(effects);
             }
             (PairingMessage::Answer(false), _, Some(_)) => {
-                self.give_up("the code was rejected there", true, effects)
+                self.give_up("the code was rejected there", true, effects);
             }
             _ => self.give_up("it violated the protocol", false, effects),
         }
@@ -575,7 +575,7 @@ impl PairingSession {
         match end {
             // The machine is dialled again soon.
             End::ByeByPeer(reason) if reason == BUSY && attempt.code.is_none() => {
-                self.attempt = None
+                self.attempt = None;
             }
             End::ByeByPeer(reason) => self.failed(reason),
             end => self.failed(&end.to_string()),

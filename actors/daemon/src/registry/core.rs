@@ -435,7 +435,7 @@ impl RegistryCore {
             }
             LinkReport::Twin(twin) => effects.extend(self.twins.note(now, twin).map(Effect::Warn)),
             LinkReport::Load { key, load } => {
-                self.table.change(now, key, |seen| seen.load = Some(load))
+                self.table.change(now, key, |seen| seen.load = Some(load));
             }
         }
     }

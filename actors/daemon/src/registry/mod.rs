@@ -2,7 +2,7 @@
 //!
 //! [`PeerRegistry`] combines what discovery hears with what the trust store decides, so that trusted
 //! peers are dialled. The decisions are those of [`RegistryCore`], which keeps a [`PeerRecord`] for each
-//! peer and, in a large mesh, chooses the neighbours. [`view`] words a record for users, with the reason
+//! peer and, in a large mesh, chooses the neighbours. [`view()`] words a record for users, with the reason
 //! if the peer cannot be used.
 
 use std::net::SocketAddr;
@@ -210,7 +210,7 @@ impl Actor for PeerRegistry {
         context.set_mailbox_capacity(256);
         context.run_interval(TICK, |this, context| this.input(Input::Tick, context));
         context.run_interval(CHECK_INTERVAL, |this, context| {
-            this.input(Input::CheckAgain, context)
+            this.input(Input::CheckAgain, context);
         });
     }
 }

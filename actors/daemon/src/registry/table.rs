@@ -217,7 +217,7 @@ mod tests {
         let mut table = RegistryTable::default();
         let start = Instant::now();
         table.change(start, key(0), |seen| {
-            seen.link = Some(LinkView::Up { suspected: false })
+            seen.link = Some(LinkView::Up { suspected: false });
         });
         for number in 1..3000 {
             let now = start + std::time::Duration::from_millis(number.into());

@@ -502,7 +502,7 @@ impl StatusCore {
         if live.stranger {
             match message {
                 StatusMessage::TrustYouNow(bytes) => {
-                    effects.push(Effect::Trust(TrustInput::Statement { from: key, bytes }))
+                    effects.push(Effect::Trust(TrustInput::Statement { from: key, bytes }));
                 }
                 StatusMessage::Handovers {
                     handovers,
@@ -547,11 +547,11 @@ impl StatusCore {
                 }));
             }
             StatusMessage::Serials(serials) => {
-                effects.push(Effect::Trust(TrustInput::Listed { from: key, serials }))
+                effects.push(Effect::Trust(TrustInput::Listed { from: key, serials }));
             }
             StatusMessage::Want(issuers) => effects.push(Effect::Wanted { link, issuers }),
             StatusMessage::Load(load) => {
-                effects.push(Effect::Report(LinkReport::Load { key, load }))
+                effects.push(Effect::Report(LinkReport::Load { key, load }));
             }
             StatusMessage::Watch(message) => effects.push(Effect::Watch(link, message)),
             StatusMessage::Ping => self.send(link, StatusMessage::Pong, effects),
@@ -560,10 +560,10 @@ impl StatusCore {
                 effects.push(Effect::Report(LinkReport::Twin(Twin::Own {
                     host,
                     witness: Some(key),
-                })))
+                })));
             }
             StatusMessage::Pairing(_) => {
-                self.end_link(link, "this link does not support pairing", effects)
+                self.end_link(link, "this link does not support pairing", effects);
             }
         }
     }

@@ -132,7 +132,7 @@ impl StatusHandler {
             }
             // These also follow from inputs for which nobody waits.
             Effect::Trust(input @ (TrustInput::LinkUp(_) | TrustInput::LinkDown(_))) => {
-                self.dependencies.trust.do_send(input)
+                self.dependencies.trust.do_send(input);
             }
             Effect::Trust(input) => {
                 let handled = wrap_future(self.dependencies.trust.send(input));

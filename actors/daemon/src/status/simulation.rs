@@ -194,7 +194,7 @@ impl Network {
                 said.asked = false;
             }
             Effect::Report(LinkReport::Failed { key, .. }) => {
-                self.said[from][host(key)].asked = false
+                self.said[from][host(key)].asked = false;
             }
             Effect::Report(LinkReport::Lost(key)) => {
                 assert!(
@@ -203,7 +203,7 @@ impl Network {
                 );
             }
             Effect::Report(LinkReport::Shown { key, view }) => {
-                self.said[from][host(key)].view = Some(view)
+                self.said[from][host(key)].view = Some(view);
             }
             Effect::Report(LinkReport::Twin(twin)) => panic!("{twin:?}"),
             Effect::Trust(_)

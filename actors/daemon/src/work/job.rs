@@ -219,14 +219,14 @@ impl WorkSession {
             session.do_send(ExecutorEvent {
                 executor: ExecutorId(0),
                 kind,
-            })
+            });
         });
         let session = context.address();
         let recalled = move |lease, case| {
             session.do_send(Input::Recalled {
                 lease,
                 case: Box::new(case),
-            })
+            });
         };
         let owner = JobOwner {
             recalled: Box::new(recalled),
@@ -553,7 +553,7 @@ impl Failures {
                 let name = self.started.remove(lease);
                 match ending {
                     LeaseResult::Failed(failed) => {
-                        self.log(client, Some(&failed.name), &failed.reason)
+                        self.log(client, Some(&failed.name), &failed.reason);
                     }
                     LeaseResult::Unable { reason } => self.log(client, name.as_ref(), reason),
                     _ => {}

@@ -379,7 +379,7 @@ impl WorkHandler {
         match clients.find(|client| ticket.admits(client.key, &client.exporter, peer.key)) {
             None => refuse(&peer.link, NO_TICKET),
             Some(_) if Rc::strong_count(&self.served) > MAX_SERVED => {
-                refuse(&peer.link, "too many peers are fetching from here")
+                refuse(&peer.link, "too many peers are fetching from here");
             }
             Some(client) => {
                 log::debug!(
@@ -495,7 +495,7 @@ impl CoreActor for WorkHandler {
                 self.tell_session(link, session::Input::Refuse(KEY_NOT_TRUSTED.into()));
             }
             Effect::StopSession(reason) => {
-                self.tell_sessions(|| session::Input::Stop(reason.clone()))
+                self.tell_sessions(|| session::Input::Stop(reason.clone()));
             }
             Effect::Drained => self.watch.send(DaemonEvent::Asked),
             Effect::Load(client_load) => {

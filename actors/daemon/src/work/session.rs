@@ -298,7 +298,7 @@ impl Session {
         match (input, self.state) {
             (Input::Said(message), _) => self.message(now, message, effects),
             (Input::Surveyed(missing), SessionState::Surveying) => {
-                self.surveyed(now, missing, effects)
+                self.surveyed(now, missing, effects);
             }
             (Input::LacksAll, SessionState::Surveying) => {
                 self.state = SessionState::Receiving;
@@ -328,7 +328,7 @@ impl Session {
             }
             (Input::Lacking, SessionState::Preparing) => self.survey(effects),
             (Input::Broken(reason), _) => {
-                self.refuse(format!("cannot run your tests: {reason}"), effects)
+                self.refuse(format!("cannot run your tests: {reason}"), effects);
             }
             (Input::JobDied(reason), _) => {
                 self.flush(effects);
@@ -344,7 +344,7 @@ impl Session {
             }
             (Input::LinkEnded(reason), _) => self.over(reason, effects),
             (Input::Allotted(allotment), SessionState::Working) => {
-                self.allotted(allotment, effects)
+                self.allotted(allotment, effects);
             }
             (Input::Others(others), _) => self.others = others,
             (Input::Drain(on), _) => self.drain(on, effects),
@@ -415,13 +415,13 @@ impl Session {
             // A peer that fetches says so in its first message, which the handler answers.
             (WorkMessage::Fetch { .. }, _) => self.refuse(NO_TICKET.into(), effects),
             (WorkMessage::Pack(_), _) => {
-                self.refuse("blobs that were not requested".into(), effects)
+                self.refuse("blobs that were not requested".into(), effects);
             }
             (WorkMessage::Assign(leases), SessionState::Working) => {
-                self.assign(now, leases, effects)
+                self.assign(now, leases, effects);
             }
             (WorkMessage::Withdraw(leases), SessionState::Working) => {
-                self.withdraw(now, &leases, effects)
+                self.withdraw(now, &leases, effects);
             }
             (WorkMessage::Assign(_) | WorkMessage::Withdraw(_), _) => {
                 self.refuse("leases before this machine was ready".into(), effects);

@@ -257,7 +257,7 @@ impl Own {
                     });
                 }
                 Err(error) if error.kind() == io::ErrorKind::AddrInUse && attempt < ATTEMPTS => {
-                    attempt += 1
+                    attempt += 1;
                 }
                 Err(error) => {
                     log::debug!("discovery has no IPv6 socket: {error}");

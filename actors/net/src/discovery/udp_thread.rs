@@ -191,7 +191,7 @@ impl<F: Fn(Received) -> bool> Receiving<F> {
                     }
                 }
                 Err(DatagramError::Signature | DatagramError::Key(_)) => {
-                    self.counters.lock().forged += 1
+                    self.counters.lock().forged += 1;
                 }
                 Err(_) => self.counters.lock().malformed += 1,
             }

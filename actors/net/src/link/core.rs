@@ -211,7 +211,7 @@ impl LinkCore {
         match self.state {
             LinkState::Securing { until } => self.securing(now, until, input, effects),
             LinkState::Greeting { until, allowance } => {
-                self.greeting(now, until, allowance, input, effects)
+                self.greeting(now, until, allowance, input, effects);
             }
             LinkState::Up(up) => self.up(now, up, input, effects),
             LinkState::Over => {}

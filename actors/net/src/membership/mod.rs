@@ -313,7 +313,7 @@ impl MembershipCore {
                 self.counters.replayed += 1;
             }
             Some(entry) if stamp == entry.stamp() => {
-                self.heard_again(now, datagram, from, way, effects)
+                self.heard_again(now, datagram, from, way, effects);
             }
             Some(_) if datagram.kind == DatagramKind::Goodbye => {
                 let was_there = self.table.change(fingerprint, |entry| {

@@ -104,7 +104,7 @@ impl Group {
         for effect in effects {
             match effect {
                 Effect::Dial(peer) => {
-                    self.give(now, n, Input::Link(LinkFeedback::Linked(peer.fingerprint)))
+                    self.give(now, n, Input::Link(LinkFeedback::Linked(peer.fingerprint)));
                 }
                 Effect::Send {
                     to, kind, interval, ..

@@ -96,7 +96,7 @@ impl Host {
                     self.approvals.insert(Fingerprint::of(&key), key);
                 }
                 Effect::Store(TrustRecord::NoApproval(key)) => {
-                    assert!(self.approvals.remove(&key).is_some())
+                    assert!(self.approvals.remove(&key).is_some());
                 }
                 Effect::Store(TrustRecord::Bar(key)) => assert!(self.barred.insert(key)),
                 Effect::Store(TrustRecord::NoBar(key)) => assert!(self.barred.remove(&key)),

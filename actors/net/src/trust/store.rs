@@ -365,7 +365,7 @@ impl TrustStore {
         };
         match from {
             Some(from) => {
-                log::warn!(target: "trust", "rejected a message from {from}: {why}{left_out}")
+                log::warn!(target: "trust", "rejected a message from {from}: {why}{left_out}");
             }
             None => log::warn!(target: "trust", "rejected: {why}{left_out}"),
         }
@@ -542,7 +542,7 @@ impl Handler<TrustInput> for TrustStore {
                 self.input_from(Some(from), Input::Listed { from, serials }, context);
             }
             TrustInput::Announced { issuer, serial } => {
-                self.input_from(None, Input::Announced { issuer, serial }, context)
+                self.input_from(None, Input::Announced { issuer, serial }, context);
             }
             TrustInput::LinkUp(key) => self.input_from(None, Input::LinkUp(key), context),
             TrustInput::LinkDown(key) => self.input_from(None, Input::LinkDown(key), context),

@@ -696,7 +696,7 @@ impl Witness {
                     for news in news {
                         match news {
                             RemoteNews::Started { lease, .. } => {
-                                prop_assert!(self.out.contains(lease))
+                                prop_assert!(self.out.contains(lease));
                             }
                             RemoteNews::Finished { lease, .. } => {
                                 prop_assert!(

@@ -342,7 +342,7 @@ impl Home {
         };
         let mut warnings = Vec::new();
         let mut ignore = |path: &Path, why: &dyn Display| {
-            warnings.push(format!("ignoring {}: {why}", path.display()))
+            warnings.push(format!("ignoring {}: {why}", path.display()));
         };
 
         let trusted = self.root.join("trusted");
