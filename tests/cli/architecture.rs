@@ -1,0 +1,114 @@
+//! The rules of docs/architecture.md that Cargo cannot enforce.
+
+use std::fs;
+use std::path::Path;
+
+/// The code of a local run, which must work on other systems with nothing but another `os` crate.
+const PORTABLE: [&str; 9] = [
+    "actors/execution",
+    "actors/history",
+    "actors/runtime",
+    "actors/scheduler",
+    "actors/src",
+    "actors/store",
+    "bin",
+    "messages",
+    "suites",
+];
+
+/// The parts of those folders that only Linux has.
+const LINUX_ONLY: [&str; 4] = [
+    "actors/store/src/blobs",
+    "actors/store/src/workspace",
+    "bin/peerd",
+    "bin/runner/linux",
+];
+
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+}
+
+/// Returns each line of production code below a folder, as `PATH: CODE`.
+fn code_lines(folder: &str) -> Vec<String> {
+    let mut lines = Vec::new();
+    for entry in walkdir::WalkDir::new(root().join(folder)) {
+        let file = entry.unwrap().into_path();
+        let path = file.strip_prefix(root()).unwrap().display().to_string();
+        if !path.ends_with(".rs") || path.ends_with("tests.rs") || path.contains("/tests/") {
+            continue;
+        }
+        let text = fs::read_to_string(&file).unwrap();
+        let code = text.lines().take_while(|line| *line != "mod tests {");
+        let code = code.map(str::trim).filter(|line| !line.starts_with("//"));
+        lines.extend(code.map(|line| format!("{path}: {line}")));
+    }
+    assert!(!lines.is_empty(), "{folder} has no code");
+    lines
+}
+
+/// Returns the lines that contain one of `words`, outside of the paths that may.
+fn uses(folders: &[&str], words: &[&str], allowed: &[&str]) -> Vec<String> {
+    let mut lines: Vec<String> = folders.iter().flat_map(|it| code_lines(it)).collect();
+    lines.retain(|line| words.iter().any(|word| line.contains(word)));
+    lines.retain(|line| !allowed.iter().any(|path| line.starts_with(path)));
+    lines
+}
+
+fn manifest(folder: &str) -> toml::Value {
+    let text = fs::read_to_string(root().join(folder).join("Cargo.toml")).unwrap();
+    toml::from_str(&text).unwrap()
+}
+
+#[test]
+fn a_local_run_reaches_the_system_through_the_os_crate() {
+    let words = [
+        "rustix::",
+        "nix::",
+        "signal_hook::",
+        "std::os::",
+        "\"/proc",
+        "flotilla_os::linux",
+    ];
+    assert_eq!(uses(&PORTABLE, &words, &LINUX_ONLY), [""; 0]);
+}
+
+#[test]
+fn runner_names_the_crates_for_linux_in_one_folder() {
+    let words = [
+        "flotilla_cluster",
+        "flotilla_daemon",
+        "flotilla_net",
+        "flotilla_remote",
+        "flotilla_sandbox",
+    ];
+    assert_eq!(uses(&PORTABLE, &words, &LINUX_ONLY), [""; 0]);
+}
+
+#[test]
+fn one_file_of_plan_names_the_kinds_of_suites() {
+    let folders = ["suites/src/kind", "suites/src/plan"];
+    let words = [
+        "crate::custom",
+        "crate::node",
+        "crate::test262",
+        "crate::v8",
+    ];
+    assert_eq!(
+        uses(&folders, &words, &["suites/src/plan/kinds.rs"]),
+        [""; 0]
+    );
+}
+
+#[test]
+fn unsafe_code_is_forbidden_in_all_crates_but_one() {
+    let workspace = &manifest(".")["workspace"];
+    assert_eq!(
+        workspace["lints"]["rust"]["unsafe_code"].as_str(),
+        Some("forbid")
+    );
+    let members = workspace["members"].as_array().unwrap();
+    let mut folders: Vec<&str> = members.iter().map(|it| it.as_str().unwrap()).collect();
+    folders.push(".");
+    folders.retain(|folder| manifest(folder)["lints"].get("workspace").is_none());
+    assert_eq!(folders, ["actors/os"]);
+}
