@@ -39,7 +39,7 @@ pub fn approve(home: &Home, named: &Path, force: bool) -> Result<(), CommandErro
             let peers = daemon.peers()?;
             refuse_name(&peers, named)?;
             let key = key_in(named)?;
-            confirm_if_revoked(Fingerprint::of(&key), &peers, force)?;
+            confirm_if_revoked(Fingerprint::from_key(&key), &peers, force)?;
             daemon.approve(key.to_bytes())?
         }
         (None, digits) => {
@@ -52,8 +52,8 @@ pub fn approve(home: &Home, named: &Path, force: bool) -> Result<(), CommandErro
                 }
                 None => key_in(named)?,
             };
-            confirm_if_revoked(Fingerprint::of(&key), &offline.peers(), force)?;
-            offline.change(Fingerprint::of(&key), Input::Approve(key))?
+            confirm_if_revoked(Fingerprint::from_key(&key), &offline.peers(), force)?;
+            offline.change(Fingerprint::from_key(&key), Input::Approve(key))?
         }
     };
     print_change("approved", &changed)

@@ -190,8 +190,8 @@ impl AppError {
     /// Tells errors that the user can mend on the command line from those of the tree or the machine.
     pub fn exit_code(&self) -> ExitCode {
         match self {
-            Self::Open(error) => error.exit_code().into(),
-            Self::Product { source, .. } => source.exit_code().into(),
+            Self::Open(error) => error.exit_code(),
+            Self::Product { source, .. } => source.exit_code(),
             Self::Builds(BuildsError::Missing { .. }) => ExitCode::Broken,
 
             Self::Debugger(error) => error.exit_code(),

@@ -40,7 +40,7 @@ fuzz_target!(|input: &[u8]| {
     let (body, signature) = bytes.split_last_chunk::<64>().expect("a signature was read");
     let signature = Signature::from_bytes(signature);
     issuer.verify_strict(&[DOMAIN, body].concat(), &signature).expect("opened, and not signed");
-    assert_eq!(datagram.fingerprint, Fingerprint::of(&issuer));
+    assert_eq!(datagram.fingerprint, Fingerprint::from_key(&issuer));
     assert!(Datagram::names(&bytes, &issuer, datagram.presence.boot));
     let Presence { interval, protocol, work_port, status_port, unicast_port, .. } = datagram.presence;
     assert!((5..=300).contains(&interval) && protocol.0 <= protocol.1);

@@ -48,7 +48,7 @@ fuzz_target!(|input: &[u8]| {
     let (body, signature) = bytes.split_last_chunk::<64>().expect("a signature was read");
     let signature = Signature::from_bytes(signature);
     content.issuer.verify_strict(&[DOMAIN, body].concat(), &signature).expect("opened, and not signed");
-    assert_eq!(statement.issuer(), Fingerprint::of(&content.issuer));
+    assert_eq!(statement.issuer(), Fingerprint::from_key(&content.issuer));
     assert!(content.approvals.iter().all(|approved| statement.approves(approved)));
     assert!(content.approvals.is_sorted_by(|a, b| a < b));
     // There is only one encoding, and no other key's signature is accepted.

@@ -530,7 +530,7 @@ impl TestContent {
         // Cases are sent to peers, so that they always have a CBOR form.
         let bytes = serde_cbor::to_vec(&deciding).unwrap_or_default();
         Self {
-            digest: Digest::of(&bytes),
+            digest: Digest::from_content(&bytes),
             files: own_files(case).cloned().collect(),
         }
     }

@@ -19,7 +19,7 @@ use crate::pairing::{Label, MachineName, NAME_SIZE};
 /// The size of a datagram in bytes; with headers still far below any MTU.
 pub const DATAGRAM_SIZE: usize = BODY_SIZE + SIGNATURE_SIZE;
 /// The upper limit in bytes for every version of a datagram: it must pass every network unfragmented.
-pub const LARGEST_DATAGRAM: usize = 1200;
+pub const MAX_DATAGRAM_BYTES: usize = 1200;
 
 /// The lowest and the highest interval between announcements, in seconds, that a datagram may state.
 pub const INTERVAL_LIMITS: (u16, u16) = (5, 300);
@@ -145,7 +145,9 @@ impl Datagram {
     /// [`DatagramError`] for anything but the exact bytes signed by the key it names.
     pub fn open(bytes: &[u8]) -> Result<Self, DatagramError> {
         match bytes.strip_prefix(&MAGIC) {
-            Some([_, ..]) if bytes.len() > LARGEST_DATAGRAM => return Err(DatagramError::Foreign),
+            Some([_, ..]) if bytes.len() > MAX_DATAGRAM_BYTES => {
+                return Err(DatagramError::Foreign);
+            }
             Some([VERSION, ..]) => {}
             Some([version, ..]) => return Err(DatagramError::Version(*version)),
             _ => return Err(DatagramError::Foreign),
@@ -178,7 +180,7 @@ impl Datagram {
             .map_err(|_| DatagramError::Signature)?;
         Ok(Self {
             issuer,
-            fingerprint: Fingerprint::of(&key),
+            fingerprint: Fingerprint::from_key(&key),
             kind,
             presence,
         })
@@ -328,7 +330,7 @@ mod tests {
             assert_eq!(datagram.issuer, key(1).verifying_key().to_bytes());
             assert_eq!(
                 datagram.fingerprint,
-                Fingerprint::of(&key(1).verifying_key())
+                Fingerprint::from_key(&key(1).verifying_key())
             );
             assert!(Datagram::names(
                 &bytes,
@@ -370,7 +372,7 @@ mod tests {
             Datagram::open(&long),
             Err(DatagramError::Size(DATAGRAM_SIZE + 1))
         );
-        long.resize(LARGEST_DATAGRAM + 1, 0);
+        long.resize(MAX_DATAGRAM_BYTES + 1, 0);
         assert_eq!(Datagram::open(&long), Err(DatagramError::Foreign));
     }
 

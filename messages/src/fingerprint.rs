@@ -76,7 +76,7 @@ pub enum KeyError {
 
 impl Fingerprint {
     /// The fingerprint of `key`.
-    pub fn of(key: &VerifyingKey) -> Self {
+    pub fn from_key(key: &VerifyingKey) -> Self {
         Self(Sha256::digest(spki(key)).into())
     }
 
@@ -246,7 +246,7 @@ mod tests {
             .collect();
         let key = SigningKey::from_bytes(&secret.try_into().unwrap()).verifying_key();
         assert_eq!(
-            Fingerprint::of(&key).to_string(),
+            Fingerprint::from_key(&key).to_string(),
             "06e3fd8fda29bb60ab59557de61edb0aecdb231134be30e75b455f8e1b792fa9"
         );
     }

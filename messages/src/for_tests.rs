@@ -72,7 +72,7 @@ impl TestReport {
 pub struct PlainListRunner(pub PathBuf);
 
 impl ListRunner for PlainListRunner {
-    fn run(&self, command: &ListCommand) -> Result<ListOutput, String> {
+    fn run(&self, command: &ListCommand) -> Result<ListOutput, crate::StartError> {
         let (program, args) = command.argv.split_first().ok_or("there is no command")?;
         let mut process = Command::new(program);
         process

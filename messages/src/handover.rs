@@ -44,7 +44,7 @@ impl Handover {
         let signatures = [old, new]
             .map(|key| key.sign(&[DOMAIN, &body].concat()).to_bytes())
             .concat();
-        let [old, successor] = keys.each_ref().map(Fingerprint::of);
+        let [old, successor] = keys.each_ref().map(Fingerprint::from_key);
         Self {
             old,
             successor,
@@ -57,7 +57,7 @@ impl Handover {
     /// # Errors
     /// [`HandoverError`] unless they begin with two different, usable keys.
     pub fn claimed(bytes: &[u8]) -> Result<[Fingerprint; 2], HandoverError> {
-        Ok(keys(bytes)?.each_ref().map(Fingerprint::of))
+        Ok(keys(bytes)?.each_ref().map(Fingerprint::from_key))
     }
 
     /// Reads a handover and verifies both signatures.
@@ -74,7 +74,7 @@ impl Handover {
             key.verify_strict(&signed, &Signature::from_bytes(signature))
                 .map_err(|_| HandoverError)?;
         }
-        let [old, successor] = keys.each_ref().map(Fingerprint::of);
+        let [old, successor] = keys.each_ref().map(Fingerprint::from_key);
         Ok(Self {
             old,
             successor,

@@ -326,11 +326,11 @@ pub const HARNESS_LOADED: &str = "Test262:HarnessLoaded";
 /// Whether a test's harness prints [`HARNESS_LOADED`], and where it is. If it does, a negative test needs that line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum HarnessReport {
-    /// It prints nothing.
+    /// The harness prints nothing.
     Silent,
-    /// It is a script of its own.
+    /// The harness is a script of its own.
     Apart,
-    /// It is one script with the test, so the line is also missing if the test does not parse.
+    /// The harness is one script with the test, so the line is also missing if the test does not parse.
     Joined,
 }
 

@@ -45,6 +45,7 @@ pub mod progress;
 pub mod recipe;
 pub mod run;
 pub mod shell_words;
+mod ssh_host;
 pub mod statement;
 pub mod ticket;
 pub mod untrusted;
@@ -68,7 +69,8 @@ pub use judge::{
     Phase, SkipRule, Stream, TemplateRules, Uncaught,
 };
 pub use listing::{
-    Cases, Entry, ListCommand, ListOutput, ListRunner, Skip, SkippedTest, TestGroup, Unrunnable,
+    Cases, Entry, ListCommand, ListOutput, ListRunner, Skip, SkippedTest, StartError, TestGroup,
+    Unrunnable,
 };
 pub use name::TestName;
 pub use outcome::{Captured, Exit, LeftBehind, Memory, Outcome, Output, Verdict, Warmth};
@@ -80,4 +82,5 @@ pub use run::{
     PeerShare, Rounds, RunEnd, RunHeader, RunOutcome, RunStats, RunStatus, RunningTest, StopReason,
     Summary,
 };
+pub use ssh_host::SshHost;
 pub use untrusted::{untrusted_lines, untrusted_text, with_bytes_shown};

@@ -154,13 +154,16 @@ impl From<Output> for ListOutput {
     }
 }
 
+/// Why a [`ListRunner`] could not run a command. Each runner has errors of its own.
+pub type StartError = Box<dyn std::error::Error + Send + Sync>;
+
 /// Runs commands that list tests.
 pub trait ListRunner: fmt::Debug + Send + Sync {
     /// Runs a command in the tree's root until its first process ends. Nothing that it started is left then.
     ///
     /// # Errors
     /// The reason why it could not be started.
-    fn run(&self, command: &ListCommand) -> Result<ListOutput, String>;
+    fn run(&self, command: &ListCommand) -> Result<ListOutput, StartError>;
 }
 
 /// The reason why a test is skipped. Formats as `rule 'a*' (ALWAYS), test/s/s.status:3`.

@@ -96,9 +96,9 @@ pub struct Version {
 /// A directory that is outside the root on the client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Elsewhere {
-    /// Its path in the tree, below the root.
+    /// The directory's path in the tree, below the root.
     pub place: String,
-    /// Its path on the client, which replaces the peer's path in the output of tests.
+    /// The directory's path on the client, which replaces the peer's path in the output of tests.
     pub path: String,
 }
 
@@ -188,7 +188,7 @@ impl WorkPacket {
         Self {
             recipient: Fingerprint([0; 32]),
             exporter: [0; 32],
-            root: Digest::of(b""),
+            root: Digest::from_content(b""),
             client_root: String::new(),
             engine,
             exec: ExecSettings::default(),
@@ -248,7 +248,7 @@ impl SignedPacket {
             return Err(PacketError::Needs(native.longest()));
         }
         Ok(Self {
-            issuer: Fingerprint::of(&key),
+            issuer: Fingerprint::from_key(&key),
             content,
         })
     }
@@ -271,7 +271,7 @@ mod tests {
             offers_all: false,
             recipient: Fingerprint([7; 32]),
             exporter: [9; 32],
-            root: Digest::of(b"root"),
+            root: Digest::from_content(b"root"),
             client_root: "/home/ada/v8".into(),
             engine: Engine::Native(Native {
                 versions: vec![Version {
@@ -304,7 +304,10 @@ mod tests {
     #[test]
     fn a_packet_is_read_as_it_was_signed() {
         let opened = SignedPacket::open(&packet().sign(&key(1)).unwrap()).unwrap();
-        assert_eq!(opened.issuer, Fingerprint::of(&key(1).verifying_key()));
+        assert_eq!(
+            opened.issuer,
+            Fingerprint::from_key(&key(1).verifying_key())
+        );
         assert_eq!(opened.content, packet());
     }
 

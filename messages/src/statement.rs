@@ -110,7 +110,7 @@ pub enum StatementError {
         /// The signing key.
         key: Fingerprint,
     },
-    /// It expires before it was issued, or its lifetime exceeds [`LIFETIME`].
+    /// The statement expires before it was issued, or its lifetime exceeds [`LIFETIME`].
     #[error(
         "the statement is issued at {issued} and expires at {expires}: no lifetime of up to 7 days"
     )]
@@ -123,7 +123,7 @@ pub enum StatementError {
     /// The signature over these bytes is not the issuer's.
     #[error("the statement is not signed by its issuer {0}")]
     Signature(Fingerprint),
-    /// It has expired.
+    /// The statement has expired.
     #[error("the statement of {issuer} expired at {expires}, and it is {now}")]
     Expired {
         /// The statement's issuer.
@@ -133,7 +133,7 @@ pub enum StatementError {
         /// The time of the check, in seconds since 1970.
         now: u64,
     },
-    /// It was issued in the future, by more than [`SKEW`].
+    /// The statement was issued in the future, by more than [`SKEW`].
     #[error("the statement of {issuer} was issued at {issued}, and it is {now}: a clock is wrong")]
     NotYet {
         /// The statement's issuer.
@@ -180,11 +180,11 @@ impl Statement {
     /// [`StatementError`] when `key` is not the issuer's, or when the statement would be rejected by its readers.
     pub fn sign(self, key: &SigningKey) -> Result<SignedStatement, StatementError> {
         self.check()?;
-        let issuer = Fingerprint::of(&self.issuer);
+        let issuer = Fingerprint::from_key(&self.issuer);
         if key.verifying_key() != self.issuer {
             return Err(StatementError::OtherKey {
                 issuer,
-                key: Fingerprint::of(&key.verifying_key()),
+                key: Fingerprint::from_key(&key.verifying_key()),
             });
         }
         let mut bytes = self.body();
@@ -294,7 +294,7 @@ impl SignedStatement {
             .split_last_chunk::<SIGNATURE_SIZE>()
             .ok_or_else(length)?;
         let content = Statement::read(body).ok_or_else(length)??;
-        let issuer = Fingerprint::of(&content.issuer);
+        let issuer = Fingerprint::from_key(&content.issuer);
         // Strict: no malleable signatures and no weak keys, so everybody agrees on what is valid.
         content
             .issuer
@@ -309,7 +309,9 @@ impl SignedStatement {
 
     /// Returns the issuer that these bytes name. Nothing is verified.
     pub fn claimed_issuer(bytes: &[u8]) -> Option<Fingerprint> {
-        Some(Fingerprint::of(&key_from_bytes(bytes.first_chunk()?).ok()?))
+        Some(Fingerprint::from_key(
+            &key_from_bytes(bytes.first_chunk()?).ok()?,
+        ))
     }
 
     /// [`open`](Self::open), then [`check_time`](Self::check_time).
@@ -401,7 +403,7 @@ mod tests {
     fn statement(approvals: &[u8]) -> Statement {
         let approvals = approvals
             .iter()
-            .map(|seed| Fingerprint::of(&key(*seed).verifying_key()));
+            .map(|seed| Fingerprint::from_key(&key(*seed).verifying_key()));
         Statement::new(key(1).verifying_key(), 7, NOW, approvals)
     }
 
@@ -415,8 +417,8 @@ mod tests {
         let back = SignedStatement::verify(signed.bytes(), NOW).unwrap();
         assert_eq!(back, signed);
         assert_eq!(back.content(), &statement(&[2, 3]));
-        assert!(back.approves(&Fingerprint::of(&key(2).verifying_key())));
-        assert!(!back.approves(&Fingerprint::of(&key(4).verifying_key())));
+        assert!(back.approves(&Fingerprint::from_key(&key(2).verifying_key())));
+        assert!(!back.approves(&Fingerprint::from_key(&key(4).verifying_key())));
     }
 
     #[test]
@@ -481,7 +483,7 @@ mod tests {
         let error = SignedStatement::open(&[&body[..], &signature].concat()).unwrap_err();
         assert_eq!(
             error,
-            StatementError::Signature(Fingerprint::of(&key(1).verifying_key()))
+            StatementError::Signature(Fingerprint::from_key(&key(1).verifying_key()))
         );
         assert!(matches!(
             statement(&[2]).sign(&key(2)),
@@ -658,7 +660,7 @@ mod tests {
             let signed = statement.clone().sign(&key(9)).unwrap();
             let back = SignedStatement::verify(signed.bytes(), now).unwrap();
             prop_assert_eq!(back.content(), &statement);
-            prop_assert_eq!(back.issuer(), Fingerprint::of(&issuer));
+            prop_assert_eq!(back.issuer(), Fingerprint::from_key(&issuer));
         }
 
         #[test]

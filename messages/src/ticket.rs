@@ -38,7 +38,7 @@ impl Ticket {
         else {
             return false;
         };
-        Fingerprint::of(&key) == client
+        Fingerprint::from_key(&key) == client
             && key.verify_strict(&signed(job, fetcher), &signature).is_ok()
     }
 }
@@ -54,7 +54,7 @@ mod tests {
     #[test]
     fn a_ticket_holds_for_one_client_one_job_and_one_fetcher() {
         let [key, other_key] = [1, 2].map(|seed| SigningKey::from_bytes(&[seed; 32]));
-        let client = Fingerprint::of(&key.verifying_key());
+        let client = Fingerprint::from_key(&key.verifying_key());
         let job = [3; 32];
         let fetcher = Fingerprint([4; 32]);
         let ticket = Ticket::issue(&key, &job, fetcher);

@@ -119,7 +119,7 @@ fn large(filling: &str) -> (Files, Digest) {
     let files = Files::new(&[]);
     let text = filling.repeat(1_500_000);
     files.put("large", &text, 0o644);
-    (files, Digest::of(text.as_bytes()))
+    (files, Digest::from_content(text.as_bytes()))
 }
 
 /// Begins a job and sends the peer to `holder` for a blob, which it must then want from the client after all. Returns the
@@ -421,7 +421,7 @@ async fn silent_strangers_do_not_block_a_rotation() {
     owner.done(&["rotate"]);
     lan.start(&peer);
     let port = peer.ports().unwrap().status;
-    let settings = Rc::new(Settings::new(Hello::of_this_build(0)));
+    let settings = Rc::new(Settings::new(Hello::for_this_build(0)));
     for seed in 0..36 {
         let admission = Admission::AnyKey(TrustedKeys::from_iter([key(&peer)]));
         let tls = Tls::new(&SigningKey::from_bytes(&[seed; 32]), admission).unwrap();

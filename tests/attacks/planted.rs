@@ -311,7 +311,7 @@ impl HostilePeer {
         own.done(&["approve", &peer.pem()]);
         let client = Admission::TrustedKeys(TrustedKeys::from_iter([own.name().parse().unwrap()]));
         let tls = Tls::new(peer.home().identity().unwrap().signing_key(), client).unwrap();
-        let settings = Rc::new(Settings::new(Hello::of_this_build(1)));
+        let settings = Rc::new(Settings::new(Hello::for_this_build(1)));
         let anywhere: std::net::SocketAddr = ([127, 0, 0, 1], 0).into();
         let port = listen(
             anywhere,

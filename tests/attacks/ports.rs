@@ -321,7 +321,7 @@ async fn fresh_keys_do_not_fill_the_log() {
             port,
             None,
             &tls,
-            Rc::new(Settings::new(Hello::of_this_build(0))),
+            Rc::new(Settings::new(Hello::for_this_build(0))),
             owner.recipient(),
         );
         ends.recv().await;
@@ -397,7 +397,7 @@ fn announced_keys_neither_bury_a_trusted_peer_nor_delay_announcements() {
                 .send(&presence.sign(DatagramKind::Announce, key))
                 .unwrap();
         }
-        let last = Fingerprint::of(&keys[9].verifying_key()).to_string();
+        let last = Fingerprint::from_key(&keys[9].verifying_key()).to_string();
         until("they are heard", || !machine.peer(&last).is_null());
     }
     let text = machine.done(&["peers"]);

@@ -17,9 +17,11 @@ const PORTABLE: [&str; 9] = [
 ];
 
 /// The parts of those folders that only Linux has.
-const LINUX_ONLY: [&str; 4] = [
+const LINUX_ONLY: [&str; 5] = [
     "actors/store/src/blobs",
     "actors/store/src/workspace",
+    // It starts the job process of the sandbox, among others.
+    "bin/helper_process.rs",
     "bin/peerd",
     "bin/runner/linux",
 ];

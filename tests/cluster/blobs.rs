@@ -58,7 +58,7 @@ fn files() -> (Files, Tree, Digest) {
     let large = noise(3_000_000);
     fs::write(files.root().join("large"), &large).unwrap();
     let tree = files.tree();
-    (files, tree, Digest::of(&large))
+    (files, tree, Digest::from_content(&large))
 }
 
 /// Where a blob came from after the peer was told to fetch it elsewhere.
@@ -333,7 +333,7 @@ async fn other_bytes_without_a_digest_are_not_taken_for_a_blob() {
     assert!(
         reason.contains(&format!(
             "{}, which was not requested",
-            Digest::of(b"other")
+            Digest::from_content(b"other")
         )),
         "{reason}"
     );

@@ -104,7 +104,7 @@ impl Used {
     }
 
     fn blob(&self) -> PathBuf {
-        let name = Digest::of(&noise(LARGE)).to_string();
+        let name = Digest::from_content(&noise(LARGE)).to_string();
         self.path(&format!("blobs/{}/{}", &name[..2], &name[2..]))
     }
 
@@ -139,7 +139,7 @@ impl Used {
             .position(|bytes| bytes == before)
             .unwrap();
         state[at..at + before.len()].copy_from_slice(&stamp());
-        state.extend(Digest::of(&state).0);
+        state.extend(Digest::from_content(&state).0);
         fs::write(self.workspace("state"), state).unwrap();
     }
 }

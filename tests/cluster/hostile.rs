@@ -224,7 +224,7 @@ async fn a_tree_that_leads_out_of_the_workspace_is_refused_and_nothing_is_writte
     }
     assert!(Target::new(b"/etc").is_err());
     let file = EntryKind::File {
-        digest: Digest::of(b"text"),
+        digest: Digest::from_content(b"text"),
         size: 4,
         mode: FileMode::PLAIN,
     };
@@ -234,7 +234,7 @@ async fn a_tree_that_leads_out_of_the_workspace_is_refused_and_nothing_is_writte
         vec![entry("a", link("../x")), entry("b", file.clone())],
     ] {
         let blob = Directory::new(entries).unwrap().encode();
-        let root = Digest::of(&blob);
+        let root = Digest::from_content(&blob);
         let mut client = connect(&cluster).await;
         client.say_packet(&client.packet(&files, root));
         assert_eq!(client.message().await, WorkMessage::Want(vec![root]));
@@ -252,7 +252,7 @@ async fn a_tree_that_leads_out_of_the_workspace_is_refused_and_nothing_is_writte
         .unwrap();
     let mut blob = good;
     blob[at..at + 7].copy_from_slice(b"../evil");
-    let root = Digest::of(&blob);
+    let root = Digest::from_content(&blob);
     let mut client = connect(&cluster).await;
     client.say_packet(&client.packet(&files, root));
     assert_eq!(client.message().await, WorkMessage::Want(vec![root]));

@@ -216,7 +216,7 @@ impl Liar {
             Admission::TrustedKeys(TrustedKeys::from_iter([client])),
         )
         .unwrap();
-        let settings = Rc::new(Settings::new(Hello::of_this_build(4)));
+        let settings = Rc::new(Settings::new(Hello::for_this_build(4)));
         let host = Host {
             seed,
             manner,

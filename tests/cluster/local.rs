@@ -3,7 +3,7 @@
 use flotilla_cluster::daemon_client::{AskError, Client, ConnectError};
 use flotilla_daemon::DaemonEvent;
 use flotilla_messages::port::local::{
-    Answer, Consequence, LONGEST_TEXT, LocalMessage, MAX_DURATIONS, PEERS_A_PAGE, Question,
+    Answer, Consequence, LocalMessage, MAX_DURATIONS, MAX_TEXT_LENGTH, PEERS_A_PAGE, Question,
     TestDuration,
 };
 
@@ -220,7 +220,7 @@ async fn durations_are_kept_and_given_back_and_too_many_are_refused() {
     );
     let many = vec![TestDuration { test: 1, millis: 1 }; MAX_DURATIONS + 1];
     for (configuration, tests) in [
-        ("x".repeat(LONGEST_TEXT + 1), tests),
+        ("x".repeat(MAX_TEXT_LENGTH + 1), tests),
         ("x".to_owned(), many),
     ] {
         let refused = client.ask(inform(configuration, tests)).await.unwrap_err();

@@ -65,7 +65,7 @@ async fn a_link_of_another_version_is_refused_at_both_ends_and_shown_among_the_r
     };
     let hello = Hello {
         versions,
-        ..Hello::of_this_build(1)
+        ..Hello::for_this_build(1)
     };
     let mut visitor =
         Visitor::<StatusMessage>::call_as(&key, cluster.peers[0].fingerprint, at, hello);

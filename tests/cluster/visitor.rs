@@ -42,13 +42,13 @@ pub fn stranger(seed: u8) -> SigningKey {
 }
 
 pub fn name(key: &SigningKey) -> Fingerprint {
-    Fingerprint::of(&key.verifying_key())
+    Fingerprint::from_key(&key.verifying_key())
 }
 
 impl<M: WireMessage> Visitor<M> {
     /// Dials a port of this daemon with this key.
     pub fn call(key: &SigningKey, daemon: Fingerprint, at: SocketAddr) -> Self {
-        Self::call_as(key, daemon, at, Hello::of_this_build(0))
+        Self::call_as(key, daemon, at, Hello::for_this_build(0))
     }
 
     /// Dials a port with this key and this Hello.

@@ -382,7 +382,10 @@ async fn blobs_that_were_not_requested_are_refused() {
             in_two_chunks(tree.root, b"text"),
             "arrived with the content of",
         ),
-        (vec![pack(Digest::of(b"text"), b"text")], "not requested"),
+        (
+            vec![pack(Digest::from_content(b"text"), b"text")],
+            "not requested",
+        ),
     ] {
         let mut client = connect(&cluster, 1).await;
         client.turn().await;
@@ -394,7 +397,7 @@ async fn blobs_that_were_not_requested_are_refused() {
     }
     let mut client = connect(&cluster, 1).await;
     client.turn().await;
-    client.say(pack(Digest::of(b"text"), b"text"));
+    client.say(pack(Digest::from_content(b"text"), b"text"));
     assert!(client.refusal().await.contains("not requested"));
     cluster.end().await;
 }

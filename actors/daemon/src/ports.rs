@@ -183,7 +183,7 @@ impl Ports {
             versions: settings.versions,
             name: settings.name.clone(),
             boot: Some(boot),
-            ..Hello::of_this_build(settings.slots.into())
+            ..Hello::for_this_build(settings.slots.into())
         });
         let port = |admission, settings| {
             Tls::new(key, admission).map(|tls| Port {
@@ -208,7 +208,7 @@ impl Ports {
             level: log::Level::Debug,
             ..common
         };
-        let own = TrustedKeys::from_iter([Fingerprint::of(&key.verifying_key())]);
+        let own = TrustedKeys::from_iter([Fingerprint::from_key(&key.verifying_key())]);
         Ok(Self {
             status: port(Admission::AnyKey(trusted.clone()), status)?,
             work: port(Admission::TrustedKeys(trusted.clone()), work)?,

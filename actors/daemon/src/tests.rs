@@ -214,7 +214,7 @@ async fn a_trusted_key_that_makes_statement_upon_statement_does_not_keep_the_dis
     let (_dir, home) = home();
     let daemon = Daemon::start(&home, alone()).await.unwrap();
     let key = SigningKey::from_bytes(&[7; 32]);
-    let issuer = Fingerprint::of(&key.verifying_key());
+    let issuer = Fingerprint::from_key(&key.verifying_key());
     daemon
         .trust()
         .send(Command::Approve(key.verifying_key().to_bytes()))

@@ -196,7 +196,7 @@ impl WorkPort {
         let hello = Hello {
             confinement: Some(confinement.extent),
             name: host_name(),
-            ..Hello::of_this_build(slots.into())
+            ..Hello::for_this_build(slots.into())
         };
         let link = Rc::new(link::Settings {
             outgoing: work::OUTGOING,

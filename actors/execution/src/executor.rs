@@ -292,7 +292,7 @@ pub struct Judged {
     pub case: TestCase,
     /// What the process did and the verdict on it: all that a peer sends about the test.
     pub run: JudgedRun,
-    /// Its files that changed under the run.
+    /// The test's files that changed under the run.
     pub changed: ChangedInputs,
 }
 
@@ -310,7 +310,7 @@ pub struct Failed {
     pub outcome: Outcome,
     /// Why there is no output to judge.
     pub reason: String,
-    /// Its files that changed under the run.
+    /// The test's files that changed under the run.
     pub changed: ChangedInputs,
 }
 

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::fmt;
 use std::time::Duration;
 
-use flotilla_messages::{ListCommand, ListOutput, ListRunner};
+use flotilla_messages::{ListCommand, ListOutput, ListRunner, StartError};
 use flotilla_os::process::reaper::ReaperGuard;
 use flotilla_os::process::{
     Ended, Launch, Launcher, Limits, Orphans, RunId, StopStage, StopSwitch, Worker,
@@ -35,7 +35,7 @@ impl ListProcesses {
         Self { launcher, reaper }
     }
 
-    fn run_guarded(&self, command: &ListCommand, run: &RunId) -> Result<ListOutput, String> {
+    fn run_guarded(&self, command: &ListCommand, run: &RunId) -> Result<ListOutput, StartError> {
         let term_before = TERM_BEFORE.min(command.timeout / 4);
         let limits = Limits {
             timeout: command.timeout - term_before,
@@ -61,16 +61,16 @@ impl ListProcesses {
         );
         let Ended {
             output, suspended, ..
-        } = ended.map_err(|error| error.to_string())?;
+        } = ended?;
         if let Some(reason) = suspended {
-            return Err(reason);
+            return Err(reason.into());
         }
         Ok(output.into())
     }
 }
 
 impl ListRunner for ListProcesses {
-    fn run(&self, command: &ListCommand) -> Result<ListOutput, String> {
+    fn run(&self, command: &ListCommand) -> Result<ListOutput, StartError> {
         flotilla_os::process::keep_child_status()
             .map_err(|error| format!("cannot learn how processes end: {error}"))?;
         let run = RunId::random();

@@ -160,7 +160,7 @@ mod tests {
     fn a_tests_content_changes_only_with_its_files() {
         let dir = tempfile::tempdir().unwrap();
         let content = TestContent {
-            digest: Digest::of(b"case"),
+            digest: Digest::from_content(b"case"),
             files: vec!["a.js".into(), "gone.js".into()],
         };
         let digest = || TestDigests::new(dir.path().to_owned()).digest(&content);
@@ -178,7 +178,7 @@ mod tests {
         fs::write(dir.path().join("a.js"), "1").unwrap();
         for file in ["a.js", "gone.js"] {
             let content = TestContent {
-                digest: Digest::of(b"case"),
+                digest: Digest::from_content(b"case"),
                 files: vec![file.into()],
             };
             let of = |began| {

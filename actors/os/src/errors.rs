@@ -31,7 +31,7 @@ pub fn explain_thread_panics() {
 /// Calls a function of a library that starts threads: actix, tokio and rayon panic at the limit.
 ///
 /// # Errors
-/// It has panicked, which is how it reports that the system has no thread left.
+/// The function has panicked, which is how it reports that the system has no thread left.
 pub fn starting_threads<T>(start: impl FnOnce() -> T) -> io::Result<T> {
     catch_unwind(AssertUnwindSafe(start)).map_err(|panic| match panic.downcast::<String>() {
         Ok(text) if !is_about_thread_limit(&text) => io::Error::other(*text),

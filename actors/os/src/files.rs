@@ -196,7 +196,7 @@ pub const BUILD_HISTORY_DIR: &str = ".flotilla";
 /// Checks one file or directory, which need not exist.
 ///
 /// # Errors
-/// It is a link, or another user's, or it is a [`BUILD_HISTORY_DIR`] with a link above it. Its path had none when it was
+/// The file is a link, or another user's, or it is a [`BUILD_HISTORY_DIR`] with a link above it. Its path had none when it was
 /// chosen, so a test has put the link there.
 pub fn check_not_planted(path: &Path) -> io::Result<()> {
     if path.ends_with(BUILD_HISTORY_DIR)

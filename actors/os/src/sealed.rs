@@ -16,7 +16,7 @@ use crate::ReadRoot;
 pub type Magic = [u8; 8];
 
 /// The maximum size of such a file in bytes: a million files with paths of 200 bytes fit.
-const LARGEST: u64 = 512 << 20;
+const MAX_BYTES: u64 = 512 << 20;
 
 /// Returns the body of the file. Returns `None` if there is no file, or if it cannot be used, which is logged as a
 /// warning.
@@ -28,7 +28,7 @@ pub fn read(path: &Path, magic: &Magic) -> Option<Vec<u8>> {
         );
         None
     };
-    let mut bytes = match ReadRoot::default().with_limit(LARGEST >> 20).read(path) {
+    let mut bytes = match ReadRoot::default().with_limit(MAX_BYTES >> 20).read(path) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
         Err(error) => return damaged(&error.to_string()),
@@ -39,7 +39,7 @@ pub fn read(path: &Path, magic: &Magic) -> Option<Vec<u8>> {
     let Some((sealed, seal)) = bytes.split_last_chunk::<{ Digest::SIZE }>() else {
         return damaged("it is truncated");
     };
-    if sealed.len() < magic.len() || Digest::of(sealed).0 != *seal {
+    if sealed.len() < magic.len() || Digest::from_content(sealed).0 != *seal {
         return damaged("it is damaged");
     }
     bytes.truncate(sealed.len());
@@ -55,7 +55,7 @@ pub fn read(path: &Path, magic: &Magic) -> Option<Vec<u8>> {
 /// The file or its directory cannot be written.
 pub fn write(path: &Path, magic: &Magic, body: &[u8]) -> io::Result<()> {
     let mut bytes = [magic, body].concat();
-    bytes.extend(Digest::of(&bytes).0);
+    bytes.extend(Digest::from_content(&bytes).0);
     if bytes.len() as u64 > crate::machine::max_file_size() {
         return Err(io::ErrorKind::FileTooLarge.into());
     }

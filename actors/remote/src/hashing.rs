@@ -49,7 +49,7 @@ impl HashFunction {
                 hasher.update(bytes);
                 hexadecimal(hasher)
             }
-            None => OwnDigest::of(bytes).to_string(),
+            None => OwnDigest::from_content(bytes).to_string(),
         };
         Digest {
             hash,
@@ -219,7 +219,7 @@ mod tests {
         let sha256 = HashFunction(Value::Sha256);
         let path = dir.path().join("file");
         let files = BTreeMap::from([(
-            OwnDigest::of(b"abc"),
+            OwnDigest::from_content(b"abc"),
             Source {
                 path: path.clone(),
                 size: 3,

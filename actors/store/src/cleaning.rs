@@ -222,7 +222,7 @@ mod tests {
         let mut store = BlobStore::open(work.join("blobs"), u64::MAX).unwrap();
         let digests = [b"1", b"2", b"3"].map(|bytes| {
             let mut packer = Packer::new().unwrap();
-            let digest = Digest::of(bytes);
+            let digest = Digest::from_content(bytes);
             packer
                 .add(PackPart {
                     digest,

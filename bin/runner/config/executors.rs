@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use clap::{Args, ValueEnum};
-use flotilla_cluster::launch::SshHost;
+use flotilla_messages::SshHost;
 use flotilla_suites::split_words;
 use flotilla_suites::syntax::shlex::SplitError;
 use serde::{Deserialize, Serialize};

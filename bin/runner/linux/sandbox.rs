@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use flotilla_messages::{Extent, ListCommand, ListOutput, ListRunner};
+use flotilla_messages::{Extent, ListCommand, ListOutput, ListRunner, StartError};
 use flotilla_os::ReadRoot;
 use flotilla_os::process::Launcher;
 use flotilla_sandbox::SandboxOptions;
@@ -173,7 +173,7 @@ impl SandboxedCommands {
 }
 
 impl ListRunner for SandboxedCommands {
-    fn run(&self, command: &ListCommand) -> Result<ListOutput, String> {
+    fn run(&self, command: &ListCommand) -> Result<ListOutput, StartError> {
         // A bare name is looked up in the sandbox.
         let programs = command
             .argv
@@ -185,9 +185,13 @@ impl ListRunner for SandboxedCommands {
             &self.root,
             programs.filter(|path| path.is_absolute()).collect(),
         );
-        let mut least = confinement(&self.root, inputs).map_err(|error| error.to_string())?;
+        let mut least = confinement(&self.root, inputs)?;
         least.read.extend(self.readable.iter().map(Into::into));
-        list_confined(&job_process_command(), least, &self.launcher, command)
-            .map_err(|error| error.to_string())
+        Ok(list_confined(
+            &job_process_command(),
+            least,
+            &self.launcher,
+            command,
+        )?)
     }
 }

@@ -10,7 +10,7 @@ use flotilla_history::{
     DatabaseError, DurationEstimates, EngineFiles, HistoryReader, HistoryWriter, Kept, UnrunTest,
 };
 use flotilla_messages::hash::{Fnv, hash};
-use flotilla_messages::port::local::LONGEST_TEXT;
+use flotilla_messages::port::local::MAX_TEXT_LENGTH;
 use flotilla_messages::{Cases, Reporter, RunEnd, history_key};
 use flotilla_os::ReadRoot;
 use flotilla_os::files::BUILD_HISTORY_DIR;
@@ -330,9 +330,9 @@ pub fn configuration(descriptions: &[Description], settings: &Settings) -> Strin
         text.push_str(&secrets.redact(&word));
     }
     // The daemon accepts no longer texts.
-    if text.len() > LONGEST_TEXT {
+    if text.len() > MAX_TEXT_LENGTH {
         let key = hash(&text);
-        while text.len() > LONGEST_TEXT - 20 {
+        while text.len() > MAX_TEXT_LENGTH - 20 {
             text.pop();
         }
         text.push_str(&format!(" {key:016x}"));
@@ -509,7 +509,7 @@ mod tests {
         };
         let one = with("é".repeat(2000) + "1");
         let other = with("é".repeat(2000) + "2");
-        assert!(one.len() <= LONGEST_TEXT && one != other);
+        assert!(one.len() <= MAX_TEXT_LENGTH && one != other);
     }
 
     #[test]

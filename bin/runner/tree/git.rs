@@ -248,9 +248,7 @@ impl GitSession {
         };
         let (has_succeeded, stdout, stderr) = match &self.sandbox {
             Some(sandbox) => {
-                let output = sandbox
-                    .run(&command)
-                    .map_err(|error| GitError::Start(error.into()))?;
+                let output = sandbox.run(&command).map_err(GitError::Start)?;
                 (
                     output.exit == Exit::Code(0) && !output.too_long,
                     output.stdout,

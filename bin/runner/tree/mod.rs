@@ -17,7 +17,9 @@ use std::time::Duration;
 
 use flotilla_execution::listing::ListProcesses;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
-use flotilla_messages::{ListCommand, ListOutput, ListRunner, shell_words, with_bytes_shown};
+use flotilla_messages::{
+    ListCommand, ListOutput, ListRunner, StartError, shell_words, with_bytes_shown,
+};
 use flotilla_os::ReadRoot;
 use flotilla_os::files::{BUILD_HISTORY_DIR, other_owner};
 use flotilla_os::process::Launcher;
@@ -402,13 +404,14 @@ pub struct ListCommands {
 }
 
 impl ListRunner for ListCommands {
-    fn run(&self, command: &ListCommand) -> Result<ListOutput, String> {
+    fn run(&self, command: &ListCommand) -> Result<ListOutput, StartError> {
         let shown = || untrusted_text(shell_words::words(&command.argv), LONG);
         if self.refused {
             return Err(format!(
                 "--untrusted-tree refuses to run {}; --sandbox would confine it",
                 shown()
-            ));
+            )
+            .into());
         }
         if self.announced {
             notice!("runner: running a command to list tests: {}", shown());

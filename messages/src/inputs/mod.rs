@@ -94,7 +94,7 @@ impl Digest {
     pub const SIZE: usize = 32;
 
     /// The digest of these bytes.
-    pub fn of(bytes: &[u8]) -> Self {
+    pub fn from_content(bytes: &[u8]) -> Self {
         Self(*blake3::hash(bytes).as_bytes())
     }
 }
@@ -176,13 +176,13 @@ mod tests {
     #[test]
     fn it_is_blake3() {
         let empty = "af1349b9f5f9a1a6a0404dea36dcc9499bcb25c9adc112b7cc9a93cae41f3262";
-        assert_eq!(Digest::of(b"").to_string(), empty);
-        assert_eq!(empty.parse(), Ok(Digest::of(b"")));
+        assert_eq!(Digest::from_content(b"").to_string(), empty);
+        assert_eq!(empty.parse(), Ok(Digest::from_content(b"")));
     }
 
     #[test]
     fn a_digest_has_one_text() {
-        let text = Digest::of(b"x").to_string();
+        let text = Digest::from_content(b"x").to_string();
         assert!(text.to_uppercase().parse::<Digest>().is_err());
         assert!(text[1..].parse::<Digest>().is_err());
         assert!(format!("{text}0").parse::<Digest>().is_err());
@@ -194,6 +194,6 @@ mod tests {
         let mut hasher = Hasher::new();
         hasher.update(b"ab");
         hasher.update(b"c");
-        assert_eq!(hasher.digest(), Digest::of(b"abc"));
+        assert_eq!(hasher.digest(), Digest::from_content(b"abc"));
     }
 }

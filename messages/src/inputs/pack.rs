@@ -166,7 +166,7 @@ impl Pack {
             // A digest that is computed here is right by construction. Any other is the sender's claim, which the
             // receiver must verify once it has the whole blob.
             if part.is_whole() {
-                digest = Digest::of(part.bytes);
+                digest = Digest::from_content(part.bytes);
             }
             if !seen.insert(digest) {
                 return Err(PackError::Twice(digest));
@@ -381,7 +381,7 @@ mod tests {
 
     fn whole(bytes: &[u8]) -> PackPart<'_> {
         PackPart {
-            digest: Digest::of(bytes),
+            digest: Digest::from_content(bytes),
             total: bytes.len() as u64,
             offset: 0,
             bytes,
@@ -517,7 +517,7 @@ mod tests {
         let blob: Vec<u8> = (0..3_000_000_u32)
             .map(|i| (i.wrapping_mul(i) >> 7) as u8)
             .collect();
-        let digest = Digest::of(&blob);
+        let digest = Digest::from_content(&blob);
         let mut packer = Packer::new().unwrap();
         let mut back = Vec::new();
         let mut packs = 0;

@@ -218,7 +218,7 @@ mod tests {
             let bytes = Directory::new(entries.iter().map(entry).collect())
                 .unwrap()
                 .encode();
-            let digest = Digest::of(&bytes);
+            let digest = Digest::from_content(&bytes);
             self.0.insert(digest, bytes);
             EntryKind::Directory { digest }
         }
@@ -233,7 +233,7 @@ mod tests {
 
     fn file(text: &str) -> EntryKind {
         EntryKind::File {
-            digest: Digest::of(text.as_bytes()),
+            digest: Digest::from_content(text.as_bytes()),
             size: text.len() as u64,
             mode: FileMode::PLAIN,
         }
@@ -382,7 +382,7 @@ mod tests {
             blobs.survey(&root, &limits),
             Err(SurveyError::TwoSizes(Digest([1; 32])))
         );
-        let text = Digest::of(b"text");
+        let text = Digest::from_content(b"text");
         blobs.0.insert(text, b"text".to_vec());
         let survey = blobs.survey(&EntryKind::Directory { digest: text }, &limits);
         assert!(matches!(survey, Err(SurveyError::Directory { digest, .. }) if digest == text));

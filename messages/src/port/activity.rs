@@ -10,7 +10,7 @@ use crate::untrusted::untrusted_text;
 /// The maximum number of jobs in an [`Activity`], and of runs.
 pub const MAX_LISTED: usize = 16;
 /// The maximum length of each name in a [`Subject`], in characters.
-const LONGEST_NAME: usize = 32;
+const MAX_NAME_LENGTH: usize = 32;
 /// The time that one [`Sample`] stands for.
 pub const SAMPLE_SECONDS: u64 = 30;
 /// The number of samples in an hour.
@@ -174,8 +174,8 @@ impl Subject {
             .find(|name| !name.is_empty())
             .unwrap_or_default();
         Self {
-            tree: untrusted_text(tree, LONGEST_NAME),
-            suite: untrusted_text(suite, LONGEST_NAME),
+            tree: untrusted_text(tree, MAX_NAME_LENGTH),
+            suite: untrusted_text(suite, MAX_NAME_LENGTH),
         }
     }
 }

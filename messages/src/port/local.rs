@@ -15,7 +15,7 @@ pub const PEERS_A_PAGE: usize = 64;
 /// The maximum number of durations in one message.
 pub const MAX_DURATIONS: usize = 4096;
 /// The maximum length of a configuration's name and of a reason, in bytes.
-pub const LONGEST_TEXT: usize = 1024;
+pub const MAX_TEXT_LENGTH: usize = 1024;
 
 /// A message on the Local port.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -143,7 +143,7 @@ pub struct Exclusion {
 
 impl Exclusion {
     /// Returns what a test excludes; `None` if it may run beside any others. `isolated`: it gets a network namespace.
-    pub fn of(case: &TestCase, max_heavy: u16, isolated: bool) -> Option<Self> {
+    pub fn from_case(case: &TestCase, max_heavy: u16, isolated: bool) -> Option<Self> {
         let max_heavy = case.heavy.then_some(max_heavy);
         let serial = case.serial && !isolated;
         Some(Self {

@@ -25,7 +25,7 @@ pub const STATUS_PORT: u16 = 9994;
 pub const MAX_ISSUERS: usize = 512;
 
 /// The largest statement, in bytes, that fits into the single message accepted from a key that is not trusted.
-pub const LARGEST_TO_STRANGERS: usize = 3 << 10;
+pub const MAX_BYTES_TO_STRANGERS: usize = 3 << 10;
 
 /// A message on the Status port.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -102,7 +102,7 @@ pub struct Hello {
 
 impl Hello {
     /// The Hello of this build on this machine.
-    pub fn of_this_build(jobs: u32) -> Self {
+    pub fn for_this_build(jobs: u32) -> Self {
         Self {
             magic: Magic,
             versions: SUPPORTED_VERSIONS,

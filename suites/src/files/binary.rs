@@ -374,7 +374,7 @@ mod tests {
     struct Fixed(ListOutput);
 
     impl ListRunner for Fixed {
-        fn run(&self, _: &ListCommand) -> Result<ListOutput, String> {
+        fn run(&self, _: &ListCommand) -> Result<ListOutput, flotilla_messages::StartError> {
             Ok(self.0.clone())
         }
     }

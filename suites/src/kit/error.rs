@@ -3,8 +3,9 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use flotilla_messages::listing::StartError;
 use flotilla_messages::nearest::hint;
-use flotilla_messages::{Exit, ListOutput, with_bytes_shown};
+use flotilla_messages::{Exit, ExitCode, ListOutput, with_bytes_shown};
 
 use crate::syntax::filter::FilterError;
 use crate::syntax::python::Diagnostic;
@@ -249,7 +250,7 @@ fn builds(found: &[String]) -> String {
 impl OpenError {
     /// Returns the exit code of a run that ends with this error. It is 2 if the request should be different. It is 5 if
     /// the tree needs to be fixed or lacks what was requested of it (as in V8's runner).
-    pub fn exit_code(&self) -> u8 {
+    pub fn exit_code(&self) -> ExitCode {
         match self {
             Self::UnknownSuite { .. }
             | Self::UnsupportedSuite { .. }
@@ -261,7 +262,7 @@ impl OpenError {
             | Self::Host(_)
             | Self::SeveralBuilds { .. }
             | Self::OptionFile { .. }
-            | Self::Option { .. } => 2,
+            | Self::Option { .. } => ExitCode::Usage,
             Self::NoTestRoot(_)
             | Self::UnknownVariant { .. }
             | Self::BuildMismatch { .. }
@@ -278,7 +279,7 @@ impl OpenError {
             | Self::Refused(_)
             | Self::NoHarness(_)
             | Self::NoBuildOf { .. }
-            | Self::Read { .. } => 5,
+            | Self::Read { .. } => ExitCode::Broken,
         }
     }
 }
@@ -335,7 +336,7 @@ impl ReadError {
 pub enum ListError {
     /// The program does not start.
     #[error("{0}")]
-    Start(String),
+    Start(#[source] StartError),
     /// The program failed.
     #[error("it ended with {exit}{printed}")]
     Failed {

@@ -1,6 +1,6 @@
 //! The patterns of status files and of the command line (Node 18 `tools/test.py`: `Pattern`, `SplitPath`).
 
-use flotilla_judge::PythonPattern;
+use flotilla_judge::{PythonPattern, PythonPatternError};
 
 /// A pattern for one component of a test's path: a regular expression of Python in which `*` stands for `.*`.
 #[derive(Debug)]
@@ -14,7 +14,7 @@ pub struct ComponentPattern {
 }
 
 impl ComponentPattern {
-    fn new(text: &str) -> Result<Self, String> {
+    fn new(text: &str) -> Result<Self, PythonPatternError> {
         let Some(special) = text.find(|c: char| !(c.is_alphanumeric() || c == '-' || c == '_'))
         else {
             return Ok(Self {
@@ -23,8 +23,7 @@ impl ComponentPattern {
                 is_any: false,
             });
         };
-        let regex = PythonPattern::new(&format!("^{}$", text.replace('*', ".*")))
-            .map_err(|error| error.to_string())?;
+        let regex = PythonPattern::new(&format!("^{}$", text.replace('*', ".*")))?;
         // After other characters, what came before may be optional.
         let is_fixed = text[special..].starts_with(['*', '.']) && !text.contains('|');
         Ok(Self {
@@ -58,7 +57,7 @@ impl PathPattern {
     ///
     /// # Errors
     /// What Python would object to in one of the components.
-    pub fn new(text: &str) -> Result<Self, String> {
+    pub fn new(text: &str) -> Result<Self, PythonPatternError> {
         let components = text
             .split('/')
             .map(str::trim)

@@ -32,7 +32,7 @@ pub fn check(
             Err(reason) if !test_root.join(path).exists() => Err(OpenError::Option {
                 option: "TESTS",
                 value: text.into(),
-                reason,
+                reason: reason.to_string(),
             }),
             _ => Ok(
                 (text.starts_with("test/") && is_other_file(path, test_root))

@@ -127,7 +127,7 @@ impl Client {
     ) -> Result<Self, End> {
         let admission = Admission::TrustedKeys(TrustedKeys::from_iter([peer]));
         let tls = Tls::new(identity.signing_key(), admission).unwrap();
-        let settings = Rc::new(Settings::new(Hello::of_this_build(0)));
+        let settings = Rc::new(Settings::new(Hello::for_this_build(0)));
         let (sender, mut events) = unbounded_channel();
         let owner = Owner(sender).start().recipient();
         Link::dial(0, address, Some(peer), &tls, settings, owner);

@@ -139,7 +139,7 @@ impl Client {
         };
         let settings = Settings {
             timing,
-            ..Settings::new(Hello::of_this_build(0))
+            ..Settings::new(Hello::for_this_build(0))
         };
         let open = settings.open.clone();
         let (sender, mut news) = channel(16);

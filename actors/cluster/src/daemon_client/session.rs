@@ -9,7 +9,7 @@ use actix::{Message, Recipient};
 use flotilla_execution::pool::Permits;
 use flotilla_messages::port::activity::{RunProgress, Subject};
 use flotilla_messages::port::local::{
-    Answer, Exclusion, LONGEST_TEXT, MAX_DURATIONS, PeerView, Question, TestDuration,
+    Answer, Exclusion, MAX_DURATIONS, MAX_TEXT_LENGTH, PeerView, Question, TestDuration,
 };
 use flotilla_messages::untrusted::untrusted_text;
 use flotilla_messages::{Event, EventKind, Fingerprint, Place, Reporter, RunStats, RunStatus};
@@ -120,7 +120,7 @@ impl DaemonSession {
 
     /// Reports that this peer has refused the run for this reason, or else that it has run a test.
     pub fn inform_service(&self, peer: Fingerprint, refusal: Option<&str>) {
-        let refusal = refusal.map(|reason| untrusted_text(reason, LONGEST_TEXT));
+        let refusal = refusal.map(|reason| untrusted_text(reason, MAX_TEXT_LENGTH));
         self.inform(Question::InformService { peer, refusal });
     }
 

@@ -13,12 +13,11 @@ mod ssh;
 use std::ffi::OsString;
 use std::io;
 use std::net::SocketAddr;
-use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
-use std::str::FromStr;
 use std::time::Duration;
 
+use flotilla_messages::SshHost;
 use flotilla_messages::amount::bytes;
 use flotilla_net::link::{ByteStream, WORKER, begin, find_line};
 use tokio::io::BufReader;
@@ -343,58 +342,6 @@ pub struct SlurmOptions {
     pub store: Option<String>,
 }
 
-/// A host for ssh, written `[USER@]HOST[:PORT][*JOBS]`. An IPv6 address needs brackets if a port follows.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SshHost {
-    /// `[USER@]HOST`, as ssh takes it.
-    pub destination: String,
-    /// `None`: as ssh is configured.
-    pub port: Option<NonZeroU16>,
-    /// The number of tests at a time; `None`: one for each processor.
-    pub jobs: Option<NonZeroU16>,
-}
-
-impl FromStr for SshHost {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let text = text.strip_prefix("ssh://").unwrap_or(text);
-        let (place, jobs) = text
-            .split_once('*')
-            .map_or((text, None), |(place, jobs)| (place, Some(jobs)));
-        let (user, host) = place.split_at(place.rfind('@').map_or(0, |at| at + 1));
-        let (host, port) = match (
-            host.strip_prefix('[').and_then(|it| it.split_once(']')),
-            host.split_once(':'),
-        ) {
-            (Some((address, "")), _) => (address, None),
-            (Some((address, rest)), _) => {
-                (address, Some(rest.strip_prefix(':').unwrap_or_default()))
-            }
-            (None, Some((name, port))) if !port.contains(':') => (name, Some(port)),
-            (None, _) => (host, None),
-        };
-        let destination = format!("{user}{host}");
-        if host.is_empty() || user == "@" || user.starts_with('-') || host.starts_with('-') {
-            return Err("expected [USER@]HOST[:PORT][*JOBS]");
-        }
-        // ssh puts these names into commands for a shell, such as a ProxyCommand.
-        if !destination
-            .chars()
-            .all(|letter| letter.is_ascii_alphanumeric() || "._@:%-".contains(letter))
-        {
-            return Err("USER and HOST may have only letters, digits and ._@:%-");
-        }
-        let number =
-            |text: Option<&str>, wrong| text.map(str::parse).transpose().map_err(|_| wrong);
-        Ok(Self {
-            destination,
-            port: number(port, "the port must be a number from 1 to 65535")?,
-            jobs: number(jobs, "the number of jobs must be from 1 to 65535")?,
-        })
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -406,44 +353,5 @@ mod tests {
             .unwrap();
         assert!(told.starts_with("set launch.slurm.store to"), "{told}");
         assert_eq!(WorkerStart::Pilot(1).way_out("its job has failed"), None);
-    }
-
-    #[test]
-    fn a_host_has_a_user_a_port_and_jobs() {
-        let read = |text: &str| {
-            let SshHost {
-                destination,
-                port,
-                jobs,
-            } = text.parse().ok()?;
-            Some(format!(
-                "{destination} {} {}",
-                port.map_or(0, NonZeroU16::get),
-                jobs.map_or(0, NonZeroU16::get)
-            ))
-        };
-        for (text, expected) in [
-            ("board", "board 0 0"),
-            ("a@b@board:22*4", "a@b@board 22 4"),
-            ("::1*2", "::1 0 2"),
-            ("ada@[::1]:2222", "ada@::1 2222 0"),
-        ] {
-            assert_eq!(read(text).as_deref(), Some(expected));
-        }
-        for text in [
-            "",
-            "ada@",
-            "@a",
-            "-oProxyCommand=x",
-            "a b",
-            "a:",
-            "a:x",
-            "a*0",
-            "a*",
-            "[::1]2",
-            "[::1",
-        ] {
-            assert_eq!(read(text), None, "{text}");
-        }
     }
 }

@@ -13,6 +13,7 @@ use std::ffi::OsString;
 use std::io::Read;
 use std::time::Duration;
 
+use flotilla_messages::SshHost;
 use flotilla_messages::amount::bytes;
 use flotilla_messages::inputs::Hasher;
 use flotilla_net::link::{WORKER, find_line};
@@ -21,7 +22,7 @@ use tokio::time::timeout;
 
 use super::binaries::{Binaries, WorkerBinary, platform};
 use super::process::{self, CommandStream, CommandWatch};
-use super::{LaunchError, LaunchOptions, SshHost, SshOptions};
+use super::{LaunchError, LaunchOptions, SshOptions};
 
 const HOST: &str = "flotilla-host";
 const SEND: &str = "flotilla-send";

@@ -437,7 +437,7 @@ fn dialler(options: &PeersOptions) -> PortDialler {
     let settings = link::Settings {
         timing: options.timing,
         level: log::Level::Debug,
-        ..link::Settings::new(Hello::of_this_build(0))
+        ..link::Settings::new(Hello::for_this_build(0))
     };
     PortDialler {
         identity: Arc::clone(&options.identity),

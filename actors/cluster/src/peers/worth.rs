@@ -37,7 +37,7 @@ impl JoinTime {
     pub(super) fn new(file: PathBuf, root: &Path) -> Self {
         Self {
             file,
-            tree: Digest::of(root.as_os_str().as_encoded_bytes()),
+            tree: Digest::from_content(root.as_os_str().as_encoded_bytes()),
         }
     }
 

@@ -76,7 +76,7 @@ pub async fn check_port(
     let tls = Tls::new(identity.signing_key(), admission)?;
     let settings = Rc::new(Settings {
         level: log::Level::Debug,
-        ..Settings::new(Hello::of_this_build(0))
+        ..Settings::new(Hello::for_this_build(0))
     });
     let (answer, answered) = oneshot::channel();
     Link::dial(

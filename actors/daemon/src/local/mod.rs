@@ -15,8 +15,8 @@ use actix::{
 use flotilla_history::{DurationStore, Restored, Stored};
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{
-    Answer, LONGEST_TEXT, LocalMessage, MAX_DURATIONS, Overview, PEERS_A_PAGE, PeerView, PortView,
-    Question, TestDuration,
+    Answer, LocalMessage, MAX_DURATIONS, MAX_TEXT_LENGTH, Overview, PEERS_A_PAGE, PeerView,
+    PortView, Question, TestDuration,
 };
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_net::link::{
@@ -207,7 +207,7 @@ impl LocalHandler {
                 at_once(Answer::Done)
             }
             Question::InformService { peer, refusal } => {
-                let refusal = refusal.map(|reason| untrusted_text(reason, LONGEST_TEXT));
+                let refusal = refusal.map(|reason| untrusted_text(reason, MAX_TEXT_LENGTH));
                 registry.do_send(registry::Input::Service {
                     key: peer,
                     time: unix_seconds(),
@@ -261,7 +261,7 @@ impl LocalHandler {
     }
 
     fn inform(&mut self, configuration: String, tests: &[TestDuration]) -> Answer {
-        if configuration.len() > LONGEST_TEXT || tests.len() > MAX_DURATIONS {
+        if configuration.len() > MAX_TEXT_LENGTH || tests.len() > MAX_DURATIONS {
             return refused("too many entries in one message");
         }
         let Changes {

@@ -512,7 +512,7 @@ mod tests {
             Input::Link(LinkReport::Linked {
                 key: BOB,
                 address,
-                hello: Hello::of_this_build(4),
+                hello: Hello::for_this_build(4),
             }),
         );
         let view = LinkView::Up { suspected: false };
@@ -693,7 +693,7 @@ mod tests {
                 let linked = LinkReport::Linked {
                     key,
                     address: addresses[0],
-                    hello: Hello::of_this_build(4),
+                    hello: Hello::for_this_build(4),
                 };
                 handled(&mut core, Input::Link(linked));
                 dials += 1;

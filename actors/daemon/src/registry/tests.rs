@@ -70,7 +70,7 @@ fn secret() -> SigningKey {
 }
 
 fn friend() -> Fingerprint {
-    Fingerprint::of(&secret().verifying_key())
+    Fingerprint::from_key(&secret().verifying_key())
 }
 
 impl Host {
@@ -174,7 +174,7 @@ fn linked(key: Fingerprint) -> [LinkReport; 2] {
         LinkReport::Linked {
             key,
             address,
-            hello: Hello::of_this_build(4),
+            hello: Hello::for_this_build(4),
         },
         LinkReport::Shown {
             key,

@@ -461,7 +461,7 @@ mod tests {
             Some("no longer trusts this machine")
         );
         assert_eq!(approved.trusts_me, []);
-        refusing.hello = Some(("10.0.0.1:9994".parse().unwrap(), Hello::of_this_build(8)));
+        refusing.hello = Some(("10.0.0.1:9994".parse().unwrap(), Hello::for_this_build(8)));
         let linked = shown(&refusing, &trusted());
         assert_eq!(
             linked.obstacle.as_deref(),
@@ -512,7 +512,7 @@ mod tests {
             (Some(1000), Some(4), None)
         );
         assert_eq!(shown.name.as_deref(), Some("beta"));
-        let mut hello = Hello::of_this_build(8);
+        let mut hello = Hello::for_this_build(8);
         hello.os = "a\u{1b}[31m".to_owned();
         known.hello = Some(("[fe80::1%2]:4711".parse().unwrap(), hello));
         known.link = Some(LinkView::Up { suspected: false });

@@ -15,7 +15,7 @@ use actix::Message;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{LinkFailure, LinkView};
 use flotilla_messages::port::status::{
-    LARGEST_TO_STRANGERS, Load, Serial, StatusMessage, WatchMessage,
+    Load, MAX_BYTES_TO_STRANGERS, Serial, StatusMessage, WatchMessage,
 };
 use flotilla_messages::wire::Hello;
 use flotilla_net::link::{Allowance, End, KEY_NOT_TRUSTED, KEY_REPLACED, LinkId};
@@ -487,7 +487,7 @@ impl StatusCore {
     }
 
     fn fits_for_strangers(&self, statement: &ByteBuf) -> bool {
-        self.lineage.len() + statement.len() <= LARGEST_TO_STRANGERS
+        self.lineage.len() + statement.len() <= MAX_BYTES_TO_STRANGERS
     }
 
     fn message(&mut self, link: LinkId, message: StatusMessage, effects: &mut Vec<Effect>) {

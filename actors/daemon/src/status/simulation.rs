@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::LinkView;
-use flotilla_messages::port::status::{LARGEST_TO_STRANGERS, Load, StatusMessage};
+use flotilla_messages::port::status::{Load, MAX_BYTES_TO_STRANGERS, StatusMessage};
 use flotilla_messages::wire::Hello;
 use flotilla_net::link::{Allowance, End, LinkId};
 use flotilla_net::trust::{DistrustReason, TrustInput, TrustOrder};
@@ -297,7 +297,7 @@ impl Network {
                 link: side.id,
                 key: key(other),
                 address: address(other, true),
-                hello: Hello::of_this_build(1),
+                hello: Hello::for_this_build(1),
                 allowance,
             });
         }
@@ -372,7 +372,11 @@ impl Network {
             Step::Trust(from, to, trusts) => self.set_trust(from, to, trusts),
             Step::Doubt(from, to) => self.input(from, Input::Doubt(key(to))),
             Step::Own(from, large) => {
-                let size = if large { LARGEST_TO_STRANGERS + 1 } else { 300 };
+                let size = if large {
+                    MAX_BYTES_TO_STRANGERS + 1
+                } else {
+                    300
+                };
                 self.input(from, Input::Order(TrustOrder::Own(statement(size))));
             }
             Step::Load(from, running) => {

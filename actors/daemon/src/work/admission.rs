@@ -212,7 +212,7 @@ pub(super) mod tests {
     }
 
     pub fn policy() -> AdmissionPolicy {
-        let name = |seed| Fingerprint::of(&key(seed).verifying_key());
+        let name = |seed| Fingerprint::from_key(&key(seed).verifying_key());
         AdmissionPolicy {
             client: name(1),
             own: name(2),
@@ -225,7 +225,7 @@ pub(super) mod tests {
         WorkPacket {
             recipient: policy().own,
             exporter: policy().exporter,
-            root: Digest::of(b"root"),
+            root: Digest::from_content(b"root"),
             client_root: "/home/ada/v8".into(),
             tests: 1,
             ..WorkPacket::new(Engine::Builtin)

@@ -536,7 +536,7 @@ impl Session {
                 Ok(()) => {
                     effects.push(Effect::Demand(Demand::Waits(
                         number,
-                        Exclusion::of(&lease.case, self.max_heavy, false),
+                        Exclusion::from_case(&lease.case, self.max_heavy, false),
                     )));
                     self.queue.push_back(lease);
                 }

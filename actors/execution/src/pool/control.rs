@@ -276,7 +276,7 @@ impl Control {
 pub struct QueuedTest {
     /// The lease's number.
     pub lease: LeaseId,
-    /// Its test.
+    /// The lease's test.
     pub test: LeasedTest,
     /// True if it starts before those that are not urgent: other tests wait for its end.
     pub urgent: bool,

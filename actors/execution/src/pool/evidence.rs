@@ -130,7 +130,8 @@ pub(super) fn name_origins(
     };
     let origin = |in_harness: bool, line: Option<usize>| {
         let (file, line) = match line {
-            None => (recipe.test_file().filter(|_| !in_harness)?, String::new()),
+            None if in_harness => return None,
+            None => (recipe.test_file()?, String::new()),
             Some(line) => {
                 let (file, line) =
                     recipe.origin(in_harness, line, root, |path| read_tree_file(root, path))?;

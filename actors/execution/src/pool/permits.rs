@@ -53,7 +53,7 @@ impl Permits {
 
     /// Claims the permit of a test; `None` if it needs none. `isolated`: it gets a network namespace.
     pub fn claim(self: &Arc<Self>, case: &TestCase, isolated: bool) -> Option<Permit> {
-        let exclusion = Exclusion::of(case, self.max_heavy, isolated)?;
+        let exclusion = Exclusion::from_case(case, self.max_heavy, isolated)?;
         let mut state = self.state();
         state.last += 1;
         let number = state.last;

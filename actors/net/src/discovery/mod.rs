@@ -210,7 +210,7 @@ impl Discovery {
         let udp_thread = UdpThread::start(network, own_key, announced.boot, heard.clone(), deliver)
             .map_err(DiscoveryError::Sockets)?;
         let settings = Settings {
-            own: Fingerprint::of(&own_key),
+            own: Fingerprint::from_key(&own_key),
             static_peers,
             capacity,
         };

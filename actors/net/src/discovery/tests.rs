@@ -92,7 +92,7 @@ fn host(seed: u8, network: Network, static_peers: Vec<SocketAddr>) -> Host {
         seed: seed.into(),
         notices: registry.clone().recipient(),
     };
-    let name = Fingerprint::of(&key(seed).verifying_key());
+    let name = Fingerprint::from_key(&key(seed).verifying_key());
     Host {
         name,
         discovery: Discovery::start(setup).unwrap(),

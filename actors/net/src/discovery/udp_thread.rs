@@ -10,7 +10,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use ed25519_dalek::VerifyingKey;
-use flotilla_messages::datagram::LARGEST_DATAGRAM;
+use flotilla_messages::datagram::MAX_DATAGRAM_BYTES;
 use flotilla_messages::{Datagram, DatagramError};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
@@ -167,7 +167,7 @@ impl<F: Fn(Received) -> bool> Receiving<F> {
     /// Reads up to [`AT_A_TIME`] datagrams. Calls `good` with the sender of each good one.
     fn read(&self, socket: &UdpSocket, way: Way, mut good: impl FnMut(IpAddr)) {
         // One byte more than the largest datagram, so that a longer one is recognized.
-        let mut buffer = [0; LARGEST_DATAGRAM + 1];
+        let mut buffer = [0; MAX_DATAGRAM_BYTES + 1];
         for _ in 0..AT_A_TIME {
             // Errors of earlier sends, for example to a closed port, are reported here and do not concern this read.
             let Ok((length, from)) = socket.recv_from(&mut buffer) else {

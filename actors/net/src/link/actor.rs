@@ -261,7 +261,7 @@ impl<M: WireMessage> Link<M> {
                 return;
             }
         };
-        let peer = Fingerprint::of(&key);
+        let peer = Fingerprint::from_key(&key);
         self.secured = Some((key, peer, exporter));
         let held = self.settings.open.enter();
         let pump = pump(

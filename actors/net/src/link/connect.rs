@@ -97,7 +97,7 @@ pub fn dialled(to: Endpoint, expected: Option<Fingerprint>, tls: &Tls) -> Securi
         let name = ServerName::IpAddress(to.address().ip().into());
         let stream = connector.connect(name, socket).await.map_err(insecure)?;
         let secured = Secured::new(stream.into())?;
-        let found = Fingerprint::of(&secured.key);
+        let found = Fingerprint::from_key(&secured.key);
         if let Some(expected) = expected
             && expected != found
         {

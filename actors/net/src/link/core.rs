@@ -428,7 +428,7 @@ mod tests {
     fn hello(oldest: u16, newest: u16) -> Hello {
         Hello {
             versions: Versions { oldest, newest },
-            ..Hello::of_this_build(4)
+            ..Hello::for_this_build(4)
         }
     }
 

@@ -137,7 +137,7 @@ impl KeyVerifier {
             return Err(CertificateError::BadEncoding.into());
         }
         let key = key_from_spki(shown).map_err(|_| CertificateError::BadEncoding)?;
-        match self.admission.allowance(Fingerprint::of(&key)) {
+        match self.admission.allowance(Fingerprint::from_key(&key)) {
             Some(_) => Ok(()),
             None => Err(CertificateError::UnknownIssuer.into()),
         }

@@ -168,7 +168,7 @@ impl TrustCore {
     /// Creates the core of the machine with this key. No key is trusted before the first [`Input::Tick`] or
     /// [`compute_trusted`](Self::compute_trusted).
     pub fn new(own: VerifyingKey, policy: Policy, state: State) -> Self {
-        let own_fingerprint = Fingerprint::of(&own);
+        let own_fingerprint = Fingerprint::from_key(&own);
         let mut core = Self {
             own,
             own_fingerprint,
@@ -176,7 +176,7 @@ impl TrustCore {
             approvals: state
                 .approvals
                 .into_iter()
-                .map(|key| (Fingerprint::of(&key), key))
+                .map(|key| (Fingerprint::from_key(&key), key))
                 .collect(),
             barred: state.barred.into_iter().collect(),
             statements: BTreeMap::new(),
@@ -344,7 +344,7 @@ impl TrustCore {
     }
 
     fn approve(&mut self, key: VerifyingKey, effects: &mut Vec<Effect>) -> Result<(), Refusal> {
-        let name = Fingerprint::of(&key);
+        let name = Fingerprint::from_key(&key);
         if name == self.own_fingerprint {
             return Err(Refusal::OwnKey(name));
         }

@@ -168,7 +168,7 @@ impl Ledger {
 /// Identifies the file that a record changes.
 fn file(record: &TrustRecord) -> (u8, Fingerprint) {
     match record {
-        TrustRecord::Approval(key) => (0, Fingerprint::of(key)),
+        TrustRecord::Approval(key) => (0, Fingerprint::from_key(key)),
         TrustRecord::NoApproval(key) => (0, *key),
         TrustRecord::Bar(key) | TrustRecord::NoBar(key) => (1, *key),
         TrustRecord::Statement(statement) => (2, statement.issuer()),
@@ -222,17 +222,20 @@ mod tests {
         let handled = ledger.handle(NOW + 5, Input::Approve(key(1)));
         assert!(handled.changed && handled.published.is_none() && handled.unsaved.is_some());
         assert!(
-            home.trusted_file(&Fingerprint::of(&key(1))).exists(),
+            home.trusted_file(&Fingerprint::from_key(&key(1))).exists(),
             "the rest is written"
         );
-        assert!(ledger.core().trusts(&Fingerprint::of(&key(1))), "and holds");
+        assert!(
+            ledger.core().trusts(&Fingerprint::from_key(&key(1))),
+            "and holds"
+        );
         assert!(ledger.save().is_err() && ledger.has_unsaved());
         assert!(open(&home).published().is_none());
         fs::remove_dir(&file).unwrap();
         let saved = ledger.save().unwrap().unwrap();
         assert_eq!(
             saved.content().approvals,
-            [Fingerprint::of(&key(1))],
+            [Fingerprint::from_key(&key(1))],
             "the newest one alone"
         );
         assert!(!ledger.has_unsaved() && ledger.save().unwrap().is_none());
@@ -249,7 +252,7 @@ mod tests {
     fn the_later_of_two_changes_of_one_file_is_tried_again() {
         let (_dir, home, mut ledger) = new();
         ledger.handle(NOW, Input::Tick);
-        let name = Fingerprint::of(&key(1));
+        let name = Fingerprint::from_key(&key(1));
         let file = home.trusted_file(&name);
         fs::create_dir(&file).unwrap();
         let handled = ledger.handle(NOW, Input::Approve(key(1)));
@@ -278,7 +281,7 @@ mod tests {
         for n in 1..4 {
             ledger.handle(NOW, Input::Approve(key(n)));
         }
-        let revoked = Fingerprint::of(&key(2));
+        let revoked = Fingerprint::from_key(&key(2));
         ledger.handle(NOW, Input::Revoke(revoked));
         let mut again = open(&home);
         assert_eq!(again.core().standings(NOW), ledger.core().standings(NOW));

@@ -20,7 +20,7 @@ pub(super) fn secret(n: u8) -> SigningKey {
 }
 
 pub(super) fn name(n: u8) -> Fingerprint {
-    Fingerprint::of(&secret(n).verifying_key())
+    Fingerprint::from_key(&secret(n).verifying_key())
 }
 
 pub(super) fn says(n: u8, serial: u64, issued: u64, approvals: &[u8]) -> SignedStatement {
@@ -93,7 +93,7 @@ impl Host {
                     assert!(self.statements.remove(&key).is_some());
                 }
                 Effect::Store(TrustRecord::Approval(key)) => {
-                    self.approvals.insert(Fingerprint::of(&key), key);
+                    self.approvals.insert(Fingerprint::from_key(&key), key);
                 }
                 Effect::Store(TrustRecord::NoApproval(key)) => {
                     assert!(self.approvals.remove(&key).is_some());

@@ -514,7 +514,7 @@ pub fn consequences(effects: &[Effect], but: &Fingerprint) -> Vec<Consequence> {
 }
 
 fn approving(key: VerifyingKey) -> (Fingerprint, Input) {
-    (Fingerprint::of(&key), Input::Approve(key))
+    (Fingerprint::from_key(&key), Input::Approve(key))
 }
 
 impl Handler<TrustInput> for TrustStore {

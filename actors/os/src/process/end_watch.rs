@@ -70,7 +70,7 @@ impl EndWatch for Pidfd {
 
 /// Makes sure that this process learns how its children end.
 ///
-/// It may have inherited an ignored SIGCHLD from its parent: the kernel then reaps children by itself. Any handler
+/// This process may have inherited an ignored SIGCHLD from its parent: the kernel then reaps children by itself. Any handler
 /// prevents that. A handler is installed only in this case, since it interrupts system calls whenever a child ends.
 ///
 /// # Errors

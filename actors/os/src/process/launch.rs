@@ -280,7 +280,7 @@ impl Launcher {
 /// How a process comes to be.
 pub(super) enum Starter<'a, 'b> {
     Spawn(&'a mut Spawner<'b>),
-    /// It has the pipes of its server.
+    /// A fork has the pipes of its server.
     Fork {
         server: &'a Resident,
         args: &'a [OsString],

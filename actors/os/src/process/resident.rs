@@ -29,9 +29,9 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// The process. It has the run's marker, so the reaper finds it, and it is killed when this is dropped.
 pub struct Resident {
     child: Child,
-    /// Its standard input.
+    /// The process's standard input.
     pub(super) socket: UnixStream,
-    /// Its standard output and standard error.
+    /// The process's standard output and standard error.
     pipes: [OwnedFd; 2],
     command: (Vec<OsString>, BTreeMap<String, String>, Vec<String>),
     /// The number of tests that it was given.

@@ -22,7 +22,7 @@ pub fn path(run: &RunId, parent: Option<&Path>) -> PathBuf {
 /// Creates a directory that only this user can enter, unless it exists.
 ///
 /// # Errors
-/// It cannot be created, or something exists there that is not a directory of this user: anybody may write to the
+/// The directory cannot be created, or something exists there that is not a directory of this user: anybody may write to the
 /// system's temporary directory.
 pub fn make(dir: &Path) -> io::Result<()> {
     match DirBuilder::new().mode(0o700).create(dir) {

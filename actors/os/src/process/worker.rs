@@ -458,7 +458,7 @@ impl Phase {
 struct Leader<'a> {
     child: Option<Pid>,
     clock: &'a ProcessClock,
-    /// Its parent, if that is a fork server.
+    /// The child's parent, if that is a fork server.
     server: Option<&'a Resident>,
 }
 

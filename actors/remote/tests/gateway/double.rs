@@ -96,7 +96,7 @@ impl Double {
     fn put(&self, bytes: Vec<u8>) -> Digest {
         let hexadecimal = |hash: &[u8]| hash.iter().map(|byte| format!("{byte:02x}")).collect();
         let hash = match self.function {
-            digest_function::Value::Blake3 => OwnDigest::of(&bytes).to_string(),
+            digest_function::Value::Blake3 => OwnDigest::from_content(&bytes).to_string(),
             digest_function::Value::Sha256 => hexadecimal(&sha2::Sha256::digest(&bytes)),
             digest_function::Value::Sha512 => hexadecimal(&sha2::Sha512::digest(&bytes)),
             other => unreachable!("{other:?}"),

@@ -204,7 +204,7 @@ const MAX_BLOBS: usize = MAX_PACK_SIZE / ENTRY;
 /// The number of bytes of a file to read first: the lists of most packs fit.
 const FIRST_READ: u64 = 16 << 10;
 /// The maximum size of a pack file in bytes. zstd makes incompressible bytes only slightly larger.
-const LARGEST_FILE: u64 = 4 << 20;
+const MAX_FILE_BYTES: u64 = 4 << 20;
 
 /// The blobs of a pack, with their sizes in bytes.
 pub(super) type BlobList = Vec<(Digest, u64)>;
@@ -246,10 +246,10 @@ pub(super) fn pack_file(pack: &Pack, unpacked: &Unpacked) -> (Digest, Vec<u8>) {
         bytes.extend_from_slice(&part.digest.0);
         bytes.extend_from_slice(&(part.bytes.len() as u32).to_be_bytes());
     }
-    let seal = Digest::of(&bytes);
+    let seal = Digest::from_content(&bytes);
     bytes.extend_from_slice(&seal.0);
     bytes.extend_from_slice(&pack.data);
-    (Digest::of(&pack.data), bytes)
+    (Digest::from_content(&pack.data), bytes)
 }
 
 /// Reads the list of a pack file; `None` if it is damaged or cut short.
@@ -269,14 +269,14 @@ fn read_list(file: &mut File) -> io::Result<Option<BlobList>> {
 /// Reads the blobs of the pack file with this name; `None` if it is damaged.
 pub(super) fn read_body(file: &mut File, name: &Digest) -> io::Result<Option<Body>> {
     let mut bytes = Vec::new();
-    file.take(LARGEST_FILE).read_to_end(&mut bytes)?;
+    file.take(MAX_FILE_BYTES).read_to_end(&mut bytes)?;
     let Some((list, data)) = entries(&bytes) else {
         return Ok(None);
     };
     let Some((unpacked, _)) = front(&mut &bytes[..]) else {
         return Ok(None);
     };
-    if Digest::of(data) != *name {
+    if Digest::from_content(data) != *name {
         return Ok(None);
     }
     // The written data could be unpacked, and the list was made from it.
@@ -310,7 +310,7 @@ fn entries(bytes: &[u8]) -> Option<(BlobList, &[u8])> {
     let (_, count) = front(&mut body)?;
     let mut listed = take(&mut body, count * ENTRY)?;
     let seal = array(&mut body)?;
-    if Digest::of(bytes.get(..FRONT + count * ENTRY)?).0 != seal {
+    if Digest::from_content(bytes.get(..FRONT + count * ENTRY)?).0 != seal {
         return None;
     }
     let mut list = Vec::with_capacity(count);
@@ -332,7 +332,7 @@ mod tests {
     fn pack(blobs: &[&[u8]]) -> (Pack, Unpacked) {
         let mut packer = Packer::new().unwrap();
         for bytes in blobs {
-            let digest = Digest::of(bytes);
+            let digest = Digest::from_content(bytes);
             let total = bytes.len() as u64;
             packer
                 .add(PackPart {
@@ -362,11 +362,14 @@ mod tests {
             .collect();
         assert_eq!(read_list(&mut open()).unwrap(), Some(expected));
         let body = read_body(&mut open(), &name).unwrap().unwrap();
-        assert_eq!(body.get(&Digest::of(b"three")), Some(&b"three"[..]));
-        assert_eq!(body.get(&Digest::of(b"")), Some(&b""[..]));
-        assert_eq!(body.get(&Digest::of(b"two")), None);
+        assert_eq!(
+            body.get(&Digest::from_content(b"three")),
+            Some(&b"three"[..])
+        );
+        assert_eq!(body.get(&Digest::from_content(b"")), Some(&b""[..]));
+        assert_eq!(body.get(&Digest::from_content(b"two")), None);
         assert!(
-            read_body(&mut open(), &Digest::of(b"another name"))
+            read_body(&mut open(), &Digest::from_content(b"another name"))
                 .unwrap()
                 .is_none()
         );

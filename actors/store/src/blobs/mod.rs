@@ -403,7 +403,7 @@ impl BlobStore {
             }
             Err(error) => return Err(DiskError::at("read", &path)(error).into()),
         }
-        if Digest::of(&bytes) != *digest {
+        if Digest::from_content(&bytes) != *digest {
             self.damaged(digest);
             return Ok(None);
         }

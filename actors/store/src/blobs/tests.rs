@@ -12,7 +12,7 @@ const ME: Owner = Owner(1);
 const LIMIT: u64 = 1 << 20;
 
 fn whole(bytes: &[u8]) -> PackPart<'_> {
-    claimed(Digest::of(bytes), bytes)
+    claimed(Digest::from_content(bytes), bytes)
 }
 
 fn claimed(digest: Digest, bytes: &[u8]) -> PackPart<'_> {
@@ -38,7 +38,7 @@ fn take(store: &mut BlobStore, owner: Owner, parts: &[PackPart<'_>]) -> Result<(
 /// Stores the bytes in a pack without other blobs.
 fn put(store: &mut BlobStore, bytes: &[u8]) -> Digest {
     take(store, ME, &[whole(bytes)]).unwrap();
-    Digest::of(bytes)
+    Digest::from_content(bytes)
 }
 
 /// Stores the bytes in a separate file.
@@ -46,7 +46,7 @@ fn put_large(store: &mut BlobStore, bytes: &[u8]) -> Digest {
     halves(bytes)
         .iter()
         .for_each(|half| take(store, ME, &[*half]).unwrap());
-    Digest::of(bytes)
+    Digest::from_content(bytes)
 }
 
 /// Returns the files of all packs.
@@ -66,7 +66,7 @@ fn halves(bytes: &[u8]) -> [PackPart<'_>; 2] {
         ..whole(bytes)
     };
     [piece(0, front), piece(front.len(), back)].map(|part| PackPart {
-        digest: Digest::of(bytes),
+        digest: Digest::from_content(bytes),
         total: bytes.len() as u64,
         ..part
     })
@@ -86,11 +86,14 @@ fn a_whole_blob_is_stored_under_its_own_digest_whatever_its_sender_claims() {
     let dir = tempfile::tempdir().unwrap();
     let mut store = BlobStore::open(dir.path(), LIMIT).unwrap();
     let good = put(&mut store, b"good");
-    let engine = Digest::of(b"the engine");
+    let engine = Digest::from_content(b"the engine");
     let lies = [claimed(good, b"evil"), claimed(engine, b"malware")];
     take(&mut store, Owner(2), &lies).unwrap();
     assert_eq!(store.read(&good).unwrap().as_deref(), Some(&b"good"[..]));
-    assert_eq!(store.missing([engine, Digest::of(b"malware")]), [engine]);
+    assert_eq!(
+        store.missing([engine, Digest::from_content(b"malware")]),
+        [engine]
+    );
 }
 
 #[test]
@@ -100,7 +103,7 @@ fn blobs_survive_a_restart_and_only_missing_ones_are_requested() {
     take(&mut store, ME, &[whole(b"one"), whole(b""), whole(b"two")]).unwrap();
     drop(store);
     let mut store = BlobStore::open(dir.path(), LIMIT).unwrap();
-    let [one, empty, two, three] = [&b"one"[..], b"", b"two", b"three"].map(Digest::of);
+    let [one, empty, two, three] = [&b"one"[..], b"", b"two", b"three"].map(Digest::from_content);
     assert_eq!(store.missing([three, one, two, empty]), [three]);
     assert_eq!(store.read(&one).unwrap().as_deref(), Some(&b"one"[..]));
     assert_eq!(store.read(&empty).unwrap().as_deref(), Some(&b""[..]));
@@ -120,7 +123,7 @@ fn blobs_survive_a_restart_and_only_missing_ones_are_requested() {
 fn a_blob_in_pieces_that_is_not_its_digest_is_refused_and_leaves_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let mut store = BlobStore::open(dir.path(), LIMIT).unwrap();
-    let lie = Digest::of(b"the engine");
+    let lie = Digest::from_content(b"the engine");
     let [front, back] = halves(b"malware in pieces").map(|part| PackPart {
         digest: lie,
         ..part
@@ -143,13 +146,13 @@ fn a_blob_comes_in_pieces_from_several_at_once() {
     take(&mut store, ME, &[front]).unwrap();
     take(&mut store, Owner(2), &[front]).unwrap();
     assert_eq!(
-        store.missing([Digest::of(&bytes)]).len(),
+        store.missing([Digest::from_content(&bytes)]).len(),
         1,
         "it is not whole"
     );
     take(&mut store, ME, &[back]).unwrap();
     assert_eq!(
-        store.read(&Digest::of(&bytes)).unwrap(),
+        store.read(&Digest::from_content(&bytes)).unwrap(),
         Some(bytes.clone())
     );
     // The second owner is too late, and its pieces take no more room.
@@ -238,7 +241,7 @@ fn what_a_run_needs_is_not_evicted() {
     let dir = tempfile::tempdir().unwrap();
     let mut store = BlobStore::open(dir.path(), 2 * 4096).unwrap();
     let one = put(&mut store, b"1");
-    let pin = store.pin([one, Digest::of(b"2")]);
+    let pin = store.pin([one, Digest::from_content(b"2")]);
     put(&mut store, b"2");
     let error = take(&mut store, ME, &[whole(b"3")]).unwrap_err();
     assert!(
@@ -284,7 +287,7 @@ fn a_damaged_pack_is_detected_when_read_and_its_blobs_are_requested_again() {
     let dir = tempfile::tempdir().unwrap();
     let mut store = BlobStore::open(dir.path(), LIMIT).unwrap();
     let blobs = [&b"one"[..], b"two"];
-    let digests = blobs.map(Digest::of);
+    let digests = blobs.map(Digest::from_content);
     let damage = |store: &mut BlobStore, bytes: &dyn Fn(Vec<u8>) -> Vec<u8>| {
         take(store, ME, &blobs.map(whole)).unwrap();
         let [path] = &packs(dir.path())[..] else {
@@ -329,7 +332,7 @@ fn small_blobs_beside_a_piece_have_files_of_their_own() {
     let mut store = BlobStore::open(dir.path(), LIMIT).unwrap();
     for bytes in all {
         assert_eq!(
-            store.read(&Digest::of(bytes)).unwrap().as_deref(),
+            store.read(&Digest::from_content(bytes)).unwrap().as_deref(),
             Some(bytes)
         );
     }
@@ -390,7 +393,7 @@ fn after_compaction_one_blob_in_use_no_longer_keeps_its_pack() {
     let dir = tempfile::tempdir().unwrap();
     let mut store = BlobStore::open(dir.path(), LIMIT).unwrap();
     let blobs = [&b"used"[..], b"stale", b"forgotten"];
-    let digests = blobs.map(Digest::of);
+    let digests = blobs.map(Digest::from_content);
     take(&mut store, ME, &blobs.map(whole)).unwrap();
     let mut store = ten_days_later(store, dir.path());
     store.missing([digests[0]]);
@@ -426,7 +429,7 @@ fn small_packs_are_merged_without_the_damaged_one() {
         store
             .read(digest)
             .unwrap()
-            .is_some_and(|bytes| Digest::of(&bytes) == **digest)
+            .is_some_and(|bytes| Digest::from_content(&bytes) == **digest)
     };
     assert_eq!(digests.iter().filter(read).count(), 15);
 }
@@ -477,7 +480,7 @@ fn a_full_disk_is_this_machines_fault_and_no_corrupt_blob() {
     let [front, back] = halves(&large);
     let results = [front, back].map(|part| take(&mut store, ME, &[part]).map_err(is_full));
     assert!(results.contains(&Err(true)));
-    assert_eq!(store.missing([Digest::of(&large)]).len(), 1);
+    assert_eq!(store.missing([Digest::from_content(&large)]).len(), 1);
     assert_eq!((store.usage().used, incoming(dir)), (0, 0));
     let small = put(&mut store, b"small");
     assert_eq!(store.read(&small).unwrap().as_deref(), Some(&b"small"[..]));

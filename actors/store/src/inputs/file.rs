@@ -156,7 +156,7 @@ mod tests {
             match result {
                 Ok(Content { digest, stat, .. }) => {
                     assert!(changes < 3);
-                    assert_eq!(digest, Digest::of(&fs::read(&path).unwrap()));
+                    assert_eq!(digest, Digest::from_content(&fs::read(&path).unwrap()));
                     assert_eq!(stat.size, (3 * BUFFER + changes) as u64);
                 }
                 Err(error) => {
@@ -202,7 +202,7 @@ mod tests {
                 .unwrap();
             assert_eq!(
                 digest,
-                Digest::of(&fs::read(&path).unwrap()),
+                Digest::from_content(&fs::read(&path).unwrap()),
                 "as it was at last"
             );
         }

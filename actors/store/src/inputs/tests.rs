@@ -58,7 +58,10 @@ fn lines(tree: &Tree) -> Vec<String> {
                 EntryKind::Directory { .. } => {}
                 EntryKind::File { digest, size, mode } => {
                     let text = fs::read(&tree.files[digest].path).unwrap();
-                    assert_eq!((Digest::of(&text), text.len() as u64), (*digest, *size));
+                    assert_eq!(
+                        (Digest::from_content(&text), text.len() as u64),
+                        (*digest, *size)
+                    );
                     let star = if mode.bits() & 0o100 != 0 { "*" } else { "" };
                     lines.push(format!(
                         "{path}/{name}{star} {}",
@@ -302,7 +305,7 @@ fn a_small_file_is_read_whatever_the_cache_says() {
     let stat = FileStamp::from(&fs::symlink_metadata(files.path("small")).unwrap());
     cache.absorb(vec![StatRecord {
         stat,
-        digest: Digest::of(b"stale"),
+        digest: Digest::from_content(b"stale"),
         day: today(),
     }]);
     assert_eq!(scan(&selection, &mut cache).unwrap().root, first.root);
@@ -386,7 +389,7 @@ fn packs_contain_everything_requested_and_large_files_in_chunks() {
     assert!(
         blobs
             .iter()
-            .all(|(digest, bytes)| Digest::of(bytes) == *digest)
+            .all(|(digest, bytes)| Digest::from_content(bytes) == *digest)
     );
     assert!(blobs.iter().any(|(_, bytes)| *bytes == large));
     assert_eq!(received(Packs::new(&tree, []).unwrap()), []);
@@ -426,7 +429,7 @@ fn a_file_that_changed_since_the_scan_is_not_sent() {
         .files
         .keys()
         .copied()
-        .filter(|digest| *digest == Digest::of(b"b"));
+        .filter(|digest| *digest == Digest::from_content(b"b"));
     assert_eq!(
         Packs::new(&tree, small)
             .unwrap()
@@ -434,7 +437,7 @@ fn a_file_that_changed_since_the_scan_is_not_sent() {
             .count(),
         1
     );
-    let stranger = Digest::of(b"something else");
+    let stranger = Digest::from_content(b"something else");
     assert!(
         matches!(Packs::new(&tree, [stranger]), Err(SendError::NotInTree(digest)) if digest == stranger)
     );

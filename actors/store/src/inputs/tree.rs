@@ -178,7 +178,7 @@ impl Builder {
             source,
         })?;
         let blob = directory.encode();
-        let digest = Digest::of(&blob);
+        let digest = Digest::from_content(&blob);
         blobs.insert(digest, blob);
         Ok(digest)
     }

@@ -103,7 +103,7 @@ impl Peer {
         let bytes = Directory::new(entries.iter().map(entry).collect())
             .unwrap()
             .encode();
-        let digest = Digest::of(&bytes);
+        let digest = Digest::from_content(&bytes);
         let mut packer = flotilla_messages::inputs::Packer::new().unwrap();
         let part = flotilla_messages::inputs::PackPart {
             digest,
@@ -282,7 +282,10 @@ fn a_test_that_writes_to_its_input_does_not_change_the_blob() {
     }
     fs::write(peer.at("test/a.js"), "XX").unwrap();
     assert_eq!(
-        peer.store.read(&Digest::of(b"aa")).unwrap().as_deref(),
+        peer.store
+            .read(&Digest::from_content(b"aa"))
+            .unwrap()
+            .as_deref(),
         Some(&b"aa"[..])
     );
 }
@@ -365,7 +368,7 @@ fn what_the_store_lacks_is_named_and_nothing_is_undone() {
     peer.write("out/more", "more");
     // The directories are sent again, in another pack than these two blobs, which stay missing.
     let tree = peer.send();
-    let gone: Vec<Digest> = [&b"new a"[..], b"more"].map(Digest::of).into();
+    let gone: Vec<Digest> = [&b"new a"[..], b"more"].map(Digest::from_content).into();
     gone.iter().for_each(|digest| peer.store.damaged(digest));
     let directories = peer.store.missing(tree.directories.keys().copied());
     peer.ship(&tree, directories);
@@ -388,7 +391,7 @@ fn a_damaged_blob_is_not_laid_out() {
     fs::write(peer.client("out/large"), large()).unwrap();
     let tree = peer.send();
     let mut peer = peer.restart();
-    let digest = Digest::of(&large());
+    let digest = Digest::from_content(&large());
     let Some(Located::File { path, .. }) = peer.store.locate(&digest) else {
         panic!("a file of its own")
     };
@@ -491,7 +494,7 @@ fn a_hostile_tree_is_refused_before_anything_is_made() {
 fn a_size_that_is_not_the_blobs_is_refused() {
     let mut peer = demo();
     peer.send();
-    let digest = Digest::of(b"engine");
+    let digest = Digest::from_content(b"engine");
     let EntryKind::Directory { digest: root } = peer.forge(&[(
         "d8",
         EntryKind::File {

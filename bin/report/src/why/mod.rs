@@ -188,7 +188,7 @@ impl TestAnswer {
 }
 
 /// Comments are cut to this many characters.
-const LONGEST_COMMENT: usize = 80;
+const MAX_COMMENT_LENGTH: usize = 80;
 
 /// Adds the lines. What holds for only some instances begins with their variants.
 fn write_provenance(test: &Provenance, sheet: &mut Sheet) {
@@ -277,7 +277,7 @@ fn rule(
 ) -> String {
     let comment = comment
         .as_ref()
-        .map(|comment| format!("  # {}", untrusted_text(comment, LONGEST_COMMENT)));
+        .map(|comment| format!("  # {}", untrusted_text(comment, MAX_COMMENT_LENGTH)));
     format!(
         "{} by {rule}{}",
         says.join(", "),

@@ -74,7 +74,7 @@ impl Daemon {
         let jobs = room.plan.machines[machine].slots;
         let hello = Hello {
             boot: Some(pid as u64),
-            ..Hello::of_this_build(jobs.into())
+            ..Hello::for_this_build(jobs.into())
         };
         let trust = stored_trust(room);
         let trusted: TrustedKeys = trust.trusted().copied().collect();

@@ -49,7 +49,7 @@ impl Ledger {
     /// Records an input if it is a command. Returns whether it is.
     pub fn note(&mut self, input: &Input) -> bool {
         match input {
-            Input::Approve(key) => self.commands.insert(Fingerprint::of(key), true),
+            Input::Approve(key) => self.commands.insert(Fingerprint::from_key(key), true),
             Input::Revoke(key) => self.commands.insert(*key, false),
             _ => return false,
         };
@@ -62,7 +62,7 @@ impl Ledger {
             TrustRecord::Approval(key) => state.approvals.push(key),
             TrustRecord::NoApproval(key) => state
                 .approvals
-                .retain(|other| Fingerprint::of(other) != key),
+                .retain(|other| Fingerprint::from_key(other) != key),
             TrustRecord::Bar(key) => state.barred.push(key),
             TrustRecord::NoBar(key) => state.barred.retain(|other| *other != key),
             TrustRecord::NoStatement(issuer) => {

@@ -23,7 +23,7 @@ pub const ANCHOR: usize = 0;
 pub static KEYS: LazyLock<[(SigningKey, Fingerprint); MAX_MACHINES]> = LazyLock::new(|| {
     std::array::from_fn(|machine| {
         let key = SigningKey::from_bytes(&[machine as u8; 32]);
-        let fingerprint = Fingerprint::of(&key.verifying_key());
+        let fingerprint = Fingerprint::from_key(&key.verifying_key());
         (key, fingerprint)
     })
 });

@@ -367,7 +367,7 @@ impl Runner {
             executor.0.into(),
             address,
             Admission::TrustedKeys(keys),
-            Hello::of_this_build(0),
+            Hello::for_this_build(0),
         );
         let core = proxy::ProxyCore::new(BLOBS, false, WORK_PORT, LIMITS);
         self.proxies.insert(

@@ -133,7 +133,7 @@ impl Step {
                 format!("linked to {key}")
             }
             Self::Trust(trust::Input::Approve(key)) => {
-                format!("Trust(Approve({}))", Fingerprint::of(key))
+                format!("Trust(Approve({}))", Fingerprint::from_key(key))
             }
             Self::Session(job, session::Input::Recalled { lease, .. }) => {
                 format!("job {job}: lease {lease} is recalled")

@@ -313,7 +313,7 @@ impl Job {
             Effect::Survey if room.machine().inputs.contains(&client) => {
                 answer(room, Input::Surveyed(Vec::new()));
             }
-            Effect::Survey => answer(room, Input::Surveyed(vec![Digest::of(b"")])),
+            Effect::Survey => answer(room, Input::Surveyed(vec![Digest::from_content(b"")])),
             Effect::Store(_) | Effect::Prepare if room.is_disk_full() => {
                 // The room may be taken by other jobs; the client may then come back.
                 let input = if room.dice.bool() {

@@ -86,7 +86,7 @@ impl World {
                 .map(|other| keys[other].verifying_key())
         };
         let statement = |host: usize| {
-            let names = approvals(host).map(|key| Fingerprint::of(&key));
+            let names = approvals(host).map(|key| Fingerprint::from_key(&key));
             Statement::new(keys[host].verifying_key(), 1, EPOCH, names).sign(&keys[host])
         };
         let all = (0..size).map(statement).collect::<Result<Vec<_>, _>>()?;
@@ -321,7 +321,7 @@ impl World {
                 Allowance::OneMessage
             };
             let key = self.hosts[other.0].node.name;
-            let hello = Hello::of_this_build(4);
+            let hello = Hello::for_this_build(4);
             let Host {
                 node,
                 links,

@@ -232,7 +232,7 @@ fn the_packet_is_sent_when_it_is_our_turn_and_once() {
         [Effect::SendPacket]
     ));
     assert!(bench.say(WorkMessage::Queue { ahead: 0 }).is_empty());
-    let want = WorkMessage::Want(vec![Digest::of(b"")]);
+    let want = WorkMessage::Want(vec![Digest::from_content(b"")]);
     assert!(matches!(bench.say(want), [Effect::SendBlobs(asked)] if asked.len() == 1));
     assert!(matches!(
         bench.say(WorkMessage::Ready { credit: 3 }),
@@ -251,7 +251,7 @@ fn a_peer_that_asks_for_blobs_without_end_is_left() {
     bench.take(Input::Up);
     bench.say(WorkMessage::Queue { ahead: 0 });
     for _ in 0..3 {
-        bench.say(WorkMessage::Want(vec![Digest::of(b""); BLOBS]));
+        bench.say(WorkMessage::Want(vec![Digest::from_content(b""); BLOBS]));
     }
     assert_eq!(
         bench.reason(),
@@ -562,7 +562,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         30 => prop::collection::vec(news, 0..6).prop_map(WorkMessage::News),
         5 => (0..3_u16).prop_map(|ahead| WorkMessage::Queue { ahead }),
         10 => (0..9_u32).prop_map(|credit| WorkMessage::Ready { credit }),
-        2 => Just(WorkMessage::Want(vec![Digest::of(b"")])),
+        2 => Just(WorkMessage::Want(vec![Digest::from_content(b"")])),
         1 => Just(WorkMessage::Pack(Pack { unpacked: 0, data: Vec::new() })),
         1 => Just(WorkMessage::Done),
         1 => Just(WorkMessage::JobDied { reason: String::new() }),

@@ -2,7 +2,7 @@
 
 use flotilla_messages::port::local::{LinkFailure, LinkView};
 use flotilla_messages::port::status::{
-    LARGEST_TO_STRANGERS, Load, MAX_ISSUERS, Serial, StatusMessage,
+    Load, MAX_BYTES_TO_STRANGERS, MAX_ISSUERS, Serial, StatusMessage,
 };
 use flotilla_messages::wire::Hello;
 use flotilla_net::link::{Allowance, End, LinkId};
@@ -35,7 +35,7 @@ impl One {
     }
 
     fn up(&mut self, link: LinkId, allowance: Allowance) -> Vec<Effect> {
-        let hello = Hello::of_this_build(1);
+        let hello = Hello::for_this_build(1);
         self.input(Input::Up {
             link,
             key: key(1),
@@ -48,7 +48,7 @@ impl One {
     fn up_as(&mut self, link: LinkId, who: usize, boot: u8, allowance: Allowance) -> Vec<Effect> {
         let hello = Hello {
             boot: Some(boot.into()),
-            ..Hello::of_this_build(1)
+            ..Hello::for_this_build(1)
         };
         self.input(Input::Up {
             link,
@@ -271,7 +271,7 @@ fn a_message_beyond_the_limits_ends_the_link() {
 #[test]
 fn a_large_statement_waits_until_the_peer_is_known_to_trust_this_machine() {
     let mut one = One::new(true);
-    let large = statement(LARGEST_TO_STRANGERS + 1);
+    let large = statement(MAX_BYTES_TO_STRANGERS + 1);
     one.input(Input::Order(TrustOrder::Own(large.clone())));
     let up = one.up(THEIRS, Allowance::Full);
     // Something must be sent: if both sides had large statements, they would wait for each other.
@@ -427,7 +427,7 @@ fn a_busy_port_is_dialled_again_soon() {
     one.dial();
     let busy = End::RefusedByPeer {
         reason: "full".into(),
-        their_version: Hello::of_this_build(1).versions,
+        their_version: Hello::for_this_build(1).versions,
     };
     assert_eq!(
         one.ended(FIRST, busy)[0],
@@ -515,7 +515,7 @@ fn a_daemon_that_reaches_itself_is_not_its_own_twin() {
 fn a_new_key_presents_its_handovers_even_if_its_statement_has_to_wait() {
     let mut one = One::new(true);
     let handovers = statement(192);
-    let large = statement(LARGEST_TO_STRANGERS);
+    let large = statement(MAX_BYTES_TO_STRANGERS);
     one.input(Input::Order(TrustOrder::Lineage(handovers.clone())));
     one.input(Input::Order(TrustOrder::Own(large.clone())));
     let sent = |message| Effect::Send {
@@ -536,7 +536,7 @@ fn a_new_key_presents_its_handovers_even_if_its_statement_has_to_wait() {
 #[test]
 fn silent_links_displace_no_chosen_neighbour_and_get_the_statement_when_they_give_way() {
     let mut one = One::new(true);
-    let large = statement(LARGEST_TO_STRANGERS + 1);
+    let large = statement(MAX_BYTES_TO_STRANGERS + 1);
     one.input(Input::Bound(true));
     one.input(Input::Order(TrustOrder::Own(large.clone())));
     one.dial();

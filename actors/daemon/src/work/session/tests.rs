@@ -204,7 +204,7 @@ fn blobs_are_wanted_until_none_is_missing() {
     let mut bench = Bench::new();
     bench.said(signed());
     let digests: Vec<_> = (0..MAX_WANTED + 1)
-        .map(|number| Digest::of(&number.to_be_bytes()))
+        .map(|number| Digest::from_content(&number.to_be_bytes()))
         .collect();
     let want = |digests: &[Digest]| Effect::Send(WorkMessage::Want(digests.to_vec()));
     let (first, last) = digests.split_at(MAX_WANTED);
@@ -283,7 +283,7 @@ fn what_another_peer_does_not_send_is_wanted_from_the_client() {
 fn nobody_fetches_blobs_in_its_own_turn() {
     for mut bench in [Bench::new(), Bench::working()] {
         let fetch = WorkMessage::Fetch {
-            blobs: vec![Digest::of(b"large")],
+            blobs: vec![Digest::from_content(b"large")],
             ticket: Ticket::default(),
         };
         assert!(refused(&bench.said(fetch)).contains("only with a ticket"));
@@ -295,7 +295,7 @@ fn a_tree_that_never_becomes_complete_is_given_up() {
     let mut bench = Bench::new();
     bench.said(signed());
     for _ in 0..1000 {
-        bench.input(Input::Surveyed(vec![Digest::of(b"x")]));
+        bench.input(Input::Surveyed(vec![Digest::from_content(b"x")]));
         bench.said(WorkMessage::Pack(pack()));
         let effects = bench.input(Input::Stored { left: 0 });
         if effects != [Effect::Survey] {
@@ -316,7 +316,7 @@ fn unexpected_messages_are_refused_with_a_reason() {
     };
     let receiving = || {
         let mut bench = surveying();
-        bench.input(Input::Surveyed(vec![Digest::of(b"x")]));
+        bench.input(Input::Surveyed(vec![Digest::from_content(b"x")]));
         bench
     };
     let preparing = || {
@@ -522,7 +522,7 @@ fn an_idle_client_times_out() {
         None,
         "it is this machine that has to do something"
     );
-    bench.input(Input::Surveyed(vec![Digest::of(b"x")]));
+    bench.input(Input::Surveyed(vec![Digest::from_content(b"x")]));
     assert!(refused(&bench.pass(patience.pack)).contains("blobs"));
     let mut bench = Bench::working();
     assert_eq!(bench.pass(10 * patience.idle), [], "nobody else waits");
@@ -761,7 +761,7 @@ proptest! {
                 Step::Done => bench.said(WorkMessage::Done),
                 Step::Foreign => bench.said(WorkMessage::Ready { credit: 3 }),
                 Step::Surveyed(all) => {
-                    bench.input(Input::Surveyed(if all { vec![] } else { vec![Digest::of(b"x")] }))
+                    bench.input(Input::Surveyed(if all { vec![] } else { vec![Digest::from_content(b"x")] }))
                 }
                 Step::Stored(all) => bench.input(Input::Stored { left: usize::from(!all) }),
                 Step::Prepared => bench.input(Input::Prepared),

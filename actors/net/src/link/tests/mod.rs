@@ -65,10 +65,10 @@ impl Peer {
         let identity = SigningKey::from_bytes(&[seed; 32]);
         let (sender, news) = unbounded_channel();
         Self {
-            fingerprint: Fingerprint::of(&identity.verifying_key()),
+            fingerprint: Fingerprint::from_key(&identity.verifying_key()),
             identity,
             trusted: TrustedKeys::default(),
-            settings: Settings::new(Hello::of_this_build(2)),
+            settings: Settings::new(Hello::for_this_build(2)),
             quotas: Quotas::default(),
             owner: Owner(sender).start().recipient(),
             news,
@@ -236,7 +236,7 @@ pub fn frame<T: Serialize>(message: &T) -> BytesMut {
 }
 
 pub fn hello() -> BytesMut {
-    frame(&Greeting::Hello(Hello::of_this_build(1)))
+    frame(&Greeting::Hello(Hello::for_this_build(1)))
 }
 
 pub fn says(message: &str) -> BytesMut {

@@ -395,7 +395,7 @@ impl Home {
     pub fn store(&self, record: &TrustRecord) -> Result<(), HomeError> {
         match record {
             TrustRecord::Approval(key) => files::replace(
-                &self.trusted_file(&Fingerprint::of(key)),
+                &self.trusted_file(&Fingerprint::from_key(key)),
                 public_pem(key).as_bytes(),
                 PUBLIC,
             ),
@@ -438,7 +438,7 @@ fn exact(name: &str) -> Option<Fingerprint> {
 /// Reads a file that must hold the public key with this fingerprint.
 fn named_key(path: &Path, name: Fingerprint) -> Result<VerifyingKey, HomeError> {
     let key = read_public(path, false)?;
-    let found = Fingerprint::of(&key);
+    let found = Fingerprint::from_key(&key);
     if found == name {
         Ok(key)
     } else {

@@ -97,7 +97,7 @@ impl Identity {
 
     /// Returns the fingerprint of the public key.
     pub fn fingerprint(&self) -> Fingerprint {
-        Fingerprint::of(&self.public_key())
+        Fingerprint::from_key(&self.public_key())
     }
 
     /// Signs a statement of this machine.
@@ -123,7 +123,7 @@ impl fmt::Debug for Identity {
 /// its own, and so has a file whose name contains the fingerprint of another key.
 pub fn public_key_file(path: &Path) -> Result<VerifyingKey, HomeError> {
     let key = read_public(path, true)?;
-    let found = Fingerprint::of(&key);
+    let found = Fingerprint::from_key(&key);
     // People compare the name, not the content.
     let name = path
         .file_name()

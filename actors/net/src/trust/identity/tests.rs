@@ -386,7 +386,7 @@ fn what_is_stored_is_read_again() {
     let (_dir, home) = home();
     let (identity, _) = home.setup().unwrap();
     let [a, b, c] = [1, 2, 3].map(|n| secret(n).verifying_key());
-    let name = Fingerprint::of;
+    let name = Fingerprint::from_key;
     let statement = Statement::new(a, 1, NOW, [name(&b)])
         .sign(&secret(1))
         .unwrap();
@@ -446,23 +446,27 @@ fn a_file_is_checked_against_its_name() {
     let statement = Statement::new(a, 1, NOW, []).sign(&secret(1)).unwrap();
     let of_b = home
         .path()
-        .join(format!("trusted/{}.statement", Fingerprint::of(&b)));
+        .join(format!("trusted/{}.statement", Fingerprint::from_key(&b)));
     fs::write(&of_b, statement.bytes()).unwrap();
     let bad = home
         .path()
-        .join(format!("trusted/{}.statement", Fingerprint::of(&a)));
+        .join(format!("trusted/{}.statement", Fingerprint::from_key(&a)));
     fs::write(&bad, &statement.bytes()[1..]).unwrap();
     fs::write(home.path().join("trusted/bob.pem"), public_pem(&b)).unwrap();
-    let upper = Fingerprint::of(&b).to_string().to_uppercase();
+    let upper = Fingerprint::from_key(&b).to_string().to_uppercase();
     fs::write(home.path().join("barred").join(upper), "").unwrap();
     let contents = home.contents(&identity).unwrap();
     assert!(contents.state.statements.is_empty() && contents.state.approvals.is_empty());
     assert!(contents.state.barred.is_empty());
     assert_eq!(contents.warnings.len(), 4, "{:?}", contents.warnings);
-    fs::write(home.trusted_file(&Fingerprint::of(&a)), public_pem(&b)).unwrap();
+    fs::write(
+        home.trusted_file(&Fingerprint::from_key(&a)),
+        public_pem(&b),
+    )
+    .unwrap();
     let found = home.contents(&identity).unwrap_err();
     assert!(
-        matches!(found, HomeError::OtherKey { key, .. } if key == Fingerprint::of(&b)),
+        matches!(found, HomeError::OtherKey { key, .. } if key == Fingerprint::from_key(&b)),
         "{found}"
     );
 }
