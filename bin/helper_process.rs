@@ -7,7 +7,6 @@ use std::process::ExitCode;
 
 use flotilla_os::process::{preparation, reaper};
 use flotilla_sandbox::job_process;
-use flotilla_shell;
 
 /// The first argument that makes a program the built-in shell. `shell` alone may be the name of a suite.
 const SHELL: &str = "--subcommand=shell";

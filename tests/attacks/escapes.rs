@@ -259,7 +259,8 @@ fn no_process_outlives_its_job() {
                 "stop" => drop(guest.peer.done(&["stop", "--now"])),
                 "kill the daemon" => guest.peer.send(Signal::KILL),
                 _ => {
-                    kill_process(Pid::from_raw(children(daemon)[0]).unwrap(), Signal::KILL).unwrap()
+                    kill_process(Pid::from_raw(children(daemon)[0]).unwrap(), Signal::KILL)
+                        .unwrap();
                 }
             }
             until(&format!("{extent}, {end}: nothing is left"), || {

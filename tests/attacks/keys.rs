@@ -89,7 +89,8 @@ fn announce(of: &Machine, service: &TcpListener, to: &Machine) {
         boot: 1,
         sequence: 1,
         interval: 300,
-        protocol: (1, 1),
+        // With a protocol in common, the Status handler would dial the address by itself.
+        protocol: (99, 99),
         work_port: port,
         status_port: port,
         unicast_port: 9,

@@ -88,9 +88,9 @@ fn plant(path: &Path, target: &Path, is_absolute: bool) {
         for entry in below(path) {
             let copy = target.join(entry.strip_prefix(path).unwrap());
             if entry.is_dir() {
-                fs::create_dir(copy).unwrap()
+                fs::create_dir(copy).unwrap();
             } else {
-                fs::write(copy, CANARY).unwrap()
+                fs::write(copy, CANARY).unwrap();
             }
         }
         fs::write(target.join(format!("test-{CANARY}.js")), CANARY).unwrap();

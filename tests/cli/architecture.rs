@@ -17,8 +17,9 @@ const PORTABLE: [&str; 9] = [
 ];
 
 /// The parts of those folders that only Linux has.
-const LINUX_ONLY: [&str; 5] = [
+const LINUX_ONLY: [&str; 6] = [
     "actors/store/src/blobs",
+    "actors/store/src/cleaning.rs",
     "actors/store/src/workspace",
     // It starts the job process of the sandbox, among others.
     "bin/helper_process.rs",

@@ -176,7 +176,7 @@ fn unusable_files_are_reported_with_the_reason() {
     tree.file("good.json", "{\"results\": [], \"verdicts\": {}}");
     tree.file("bad.json", "no json");
     tree.file("shape.json", "{\"results\": {\"a\": 1}}");
-    tree.file("ran.json", "{\"results\": [], \"ran\": [1]}");
+
     tree.file(
         "verdicts.json",
         "{\"results\": [], \"verdicts\": {\"GOOD\": {}}}",
@@ -191,10 +191,6 @@ fn unusable_files_are_reported_with_the_reason() {
         (
             "shape.json",
             "invalid type: map, expected a sequence at line 1 column 12",
-        ),
-        (
-            "ran.json",
-            "invalid type: sequence, expected a map at line 1 column ",
         ),
         ("verdicts.json", "unknown verdict 'GOOD' at line 1 column "),
     ] {

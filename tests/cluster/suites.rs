@@ -34,7 +34,7 @@ async fn own_suites_run_on_peers() {
     fixture.file("data/answer", "forty-two\n");
     let builtin = vec![runner_path().into(), "shell".into()];
     let cluster = Cluster::start_with(2, |_, settings| {
-        settings.work_settings.builtin = builtin.clone()
+        settings.work_settings.builtin = builtin.clone();
     })
     .await;
     cluster.befriend(0, 1).await;
@@ -151,7 +151,7 @@ async fn a_peer_gets_the_tree_without_v8_and_runs_one_serial_test_at_a_time() {
     fixture.file("out/Release/obj/large", "");
     let builtin = vec![runner_path().into(), "shell".into()];
     let cluster = Cluster::start_with(2, |_, settings| {
-        settings.work_settings.builtin = builtin.clone()
+        settings.work_settings.builtin = builtin.clone();
     })
     .await;
     cluster.befriend(0, 1).await;

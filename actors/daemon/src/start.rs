@@ -183,27 +183,27 @@ impl Daemon {
             OwnState::new(settings.slots),
             fastrand::u64(..),
         );
-        let dependencies = RegistryDependencies {
+        let for_registry = RegistryDependencies {
             own,
             trusted: trusted.clone(),
             trust: trust.clone(),
             links: status.clone().recipient(),
             discovery: discovery.clone(),
         };
-        registry_context.run(PeerRegistry::new(core, dependencies, watch("PeerRegistry")));
+        registry_context.run(PeerRegistry::new(core, for_registry, watch("PeerRegistry")));
 
         let shared_port = settings.discovery.as_ref().map(|udp| udp.network.port);
-        let dependencies = PairingDependencies {
+        let for_pairing = PairingDependencies {
             own,
             port: ports.status.for_pairing(),
             trust: trust.clone(),
             registry: registry.clone(),
             discovery: discovery.clone().zip(shared_port),
         };
-        let pairing = Pairing::new(dependencies, watch("Pairing")).start();
+        let pairing = Pairing::new(for_pairing, watch("Pairing")).start();
 
         let open = ports.status.settings.open.clone();
-        let dependencies = StatusDependencies {
+        let for_status = StatusDependencies {
             port: ports.status,
             route: settings.route,
             trust: trust.clone(),
@@ -213,7 +213,7 @@ impl Daemon {
         status_context.run(StatusHandler::new(
             own,
             listeners.status,
-            dependencies,
+            for_status,
             watch("StatusHandler"),
         ));
 
@@ -223,7 +223,7 @@ impl Daemon {
             local: local.clone(),
             status: status.clone(),
         };
-        let dependencies = WorkDependencies {
+        let for_work = WorkDependencies {
             own,
             trusted,
             slots: settings.slots,
@@ -236,7 +236,7 @@ impl Daemon {
             confinement,
             daemon: Some(daemon),
         };
-        work_context.run(WorkHandler::new(dependencies, watch("WorkHandler")));
+        work_context.run(WorkHandler::new(for_work, watch("WorkHandler")));
 
         let info = DaemonInfo {
             fingerprint: own,
@@ -247,7 +247,7 @@ impl Daemon {
             name: MachineName::new(&settings.name).shown(),
             durations: home.path().join("data/durations.sqlite"),
         };
-        let dependencies = LocalDependencies {
+        let for_local = LocalDependencies {
             trust: trust.clone(),
             registry: registry.clone(),
             status: status.clone(),
@@ -257,7 +257,7 @@ impl Daemon {
         local_context.run(LocalHandler::new(
             listeners.local,
             info,
-            dependencies,
+            for_local,
             watch("LocalHandler"),
         ));
 

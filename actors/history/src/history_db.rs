@@ -348,7 +348,7 @@ impl HistoryReader {
     pub fn open(path: &Path) -> Result<Option<Self>, DatabaseError> {
         match Database::open_read_only(path, &SCHEMA) {
             Err(error @ DatabaseError::Outdated { .. }) => {
-                log::info!("the history is not read: {error}");
+                log::warn!("the history is not read: {error}");
                 Ok(None)
             }
             opened => Ok(opened?.map(Self)),

@@ -325,6 +325,8 @@ impl HistoryThread {
     /// Reads the durations of earlier runs. If that fails, the run continues as if there were none.
     fn read(&mut self, known: &DurationEstimates) -> Vec<(u64, f32)> {
         match self.try_read(known) {
+            // The first write sets the file aside. A run that writes nothing might end before it could say so.
+            Err(DatabaseError::Outdated { .. }) => Vec::new(),
             Err(error) if error.is_useless() => {
                 self.set_aside(&error);
                 Vec::new()

@@ -311,3 +311,23 @@ pub fn is_disk_full(dir: &Path) -> bool {
             && (disk.f_bfree == 0 || !rustix::process::geteuid().is_root())
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lack_of_locks_is_named_and_other_errors_stay() {
+        for errno in [Errno::NOLCK, Errno::NOSYS] {
+            assert!(
+                lock_error(errno.into())
+                    .to_string()
+                    .starts_with("its file system has no file locks")
+            );
+        }
+        assert_eq!(
+            Errno::from_io_error(&lock_error(Errno::IO.into())),
+            Some(Errno::IO)
+        );
+    }
+}

@@ -234,9 +234,9 @@ extern "C" fn note_press(_signal: libc::c_int) {
     PRESSED.store(true, Ordering::Relaxed);
 }
 
-/// Unlike signal-hook and tokio, [`release`] can give the signal its default action back.
-///
 /// From now on, Ctrl-Z does not stop this process, but is noted for [`take_press`]. Interrupted system calls restart.
+///
+/// signal-hook and tokio are of no use here: they cannot give a signal its default action back.
 fn catch() {
     // SAFETY: The handler has the signature that signal(2) expects. It only stores to an atomic, which is allowed
     // wherever a thread is interrupted.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FileType, Mode, OFlags, fstat};
 use rustix::io::Errno;
-use tokio::io::Interest;
+use tokio::io::{AsyncWriteExt, Interest};
 use tokio::net::unix::pipe;
 
 use crate::files::is_same_file;
@@ -50,24 +50,6 @@ fn keep_one_by_one() {
         {
             // SAFETY: The call takes no pointer and closes nothing. If the descriptor is gone by now, it only fails.
             unsafe { libc::fcntl(descriptor, libc::F_SETFD, libc::FD_CLOEXEC) };
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use rustix::io::{FdFlags, dup, fcntl_getfd};
-
-    use super::*;
-
-    #[test]
-    fn either_way_keeps_all_descriptors_but_the_standard_streams() {
-        for keep in [keep_descriptors, keep_one_by_one] {
-            let inherited = dup(std::io::stderr()).unwrap();
-            assert_eq!(fcntl_getfd(&inherited), Ok(FdFlags::empty()));
-            keep();
-            assert_eq!(fcntl_getfd(&inherited), Ok(FdFlags::CLOEXEC));
-            assert_eq!(fcntl_getfd(std::io::stderr()), Ok(FdFlags::empty()));
         }
     }
 }
@@ -132,6 +114,22 @@ pub fn wait_for_room(pipe: &File, patience: Duration) -> io::Result<bool> {
     Ok(poll(&mut [PollFd::new(pipe, PollFlags::OUT)], patience.as_ref())? > 0)
 }
 
+/// Writes all bytes to a pipe of [`open_pipe_if_read`]. Returns false if its reader takes nothing
+/// for longer than `patience`.
+///
+/// # Errors
+/// An error of the system.
+pub async fn write_to_pipe(pipe: File, mut bytes: &[u8], patience: Duration) -> io::Result<bool> {
+    let mut pipe = pipe::Sender::from_file(pipe)?;
+    while !bytes.is_empty() {
+        let Ok(written) = tokio::time::timeout(patience, pipe.write_buf(&mut bytes)).await else {
+            return Ok(false);
+        };
+        written?;
+    }
+    Ok(true)
+}
+
 /// Waits until nothing reads standard output anymore, and returns true. Returns false at once if it is not a pipe.
 ///
 /// # Errors
@@ -146,4 +144,22 @@ pub async fn reader_left() -> io::Result<bool> {
     // The state of a pipe without a reader.
     while !pipe.ready(Interest::ERROR).await?.is_error() {}
     Ok(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use rustix::io::{FdFlags, dup, fcntl_getfd};
+
+    use super::*;
+
+    #[test]
+    fn either_way_keeps_all_descriptors_but_the_standard_streams() {
+        for keep in [keep_descriptors, keep_one_by_one] {
+            let inherited = dup(std::io::stderr()).unwrap();
+            assert_eq!(fcntl_getfd(&inherited), Ok(FdFlags::empty()));
+            keep();
+            assert_eq!(fcntl_getfd(&inherited), Ok(FdFlags::CLOEXEC));
+            assert_eq!(fcntl_getfd(std::io::stderr()), Ok(FdFlags::empty()));
+        }
+    }
 }

@@ -246,7 +246,8 @@ impl Actions {
         });
         root.files
             .push(file(RUNNER, Some(self.runner.clone()), true));
-        let plan = serde_json::to_string(&spec.plan).map_err(internal)?;
+        let mut arguments = vec![format!("./{RUNNER}")];
+        arguments.extend(spec.plan.arguments().map_err(internal)?);
         let property = |(name, value): (&String, &String)| platform::Property {
             name: name.clone(),
             value: value.clone(),
@@ -259,7 +260,7 @@ impl Actions {
             reason = "servers before version 2.2 of the API read only these"
         )]
         let command = Command {
-            arguments: vec![format!("./{RUNNER}"), wrapper::OPTION.into(), plan],
+            arguments,
             output_paths: OUTPUTS.map(String::from).into(),
             output_files: OUTPUTS.map(String::from).into(),
             platform: platform.clone(),

@@ -12,7 +12,7 @@
 )]
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::io::{self, Write};
 use std::os::unix::fs::symlink;
@@ -63,6 +63,24 @@ pub(crate) struct Plan {
     pub links: Vec<PathBuf>,
     /// The commands. Each runs only if the one before has succeeded, and the last one that ran is reported.
     pub steps: Vec<Step>,
+}
+
+impl Plan {
+    /// Returns the arguments that make the wrapper carry this plan out: [`OPTION`], and the plan as
+    /// JSON. That comes in pieces, because Linux limits one argument to 128 KiB.
+    pub fn arguments(&self) -> serde_json::Result<Vec<String>> {
+        const MAX_PIECE_BYTES: usize = 64 << 10;
+        let mut arguments = vec![OPTION.to_owned()];
+        let mut piece = String::new();
+        for char in serde_json::to_string(self)?.chars() {
+            if piece.len() >= MAX_PIECE_BYTES {
+                arguments.push(std::mem::take(&mut piece));
+            }
+            piece.push(char);
+        }
+        arguments.push(piece);
+        Ok(arguments)
+    }
 }
 
 /// One command of a plan.
@@ -129,8 +147,8 @@ impl Report {
 pub fn main(words: &[OsString]) -> ExitCode {
     let result = match words {
         [first, run] if first == REAPER => return reaper::main(&run.to_string_lossy()),
-        [plan] => run_action(&plan.to_string_lossy()),
-        _ => Err(io::Error::other("only `runner --remote` uses this option")),
+        [] => Err(io::Error::other("only `runner --remote` uses this option")),
+        plan => run_action(&plan.join(OsStr::new("")).to_string_lossy()),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,
@@ -247,7 +265,8 @@ impl Wrapper {
     fn run_step(&self, step: &Step, directory: &Path) -> io::Result<Output> {
         let output_file = self.tmp.join("output");
         let typed;
-        let mut preparations = Vec::new();
+        // The reaper needs /proc, which a worker may lack, so the test also dies with this thread.
+        let mut preparations = vec![PrepareStep::Supervised];
         let wiring = match &step.streams {
             StepStreams::Pipes => Wiring::Pipes,
             StepStreams::Files => Wiring::Files(&output_file),
@@ -259,10 +278,8 @@ impl Wrapper {
         };
         preparations.extend(step.umask.map(PrepareStep::Umask));
         preparations.extend(step.address_space.map(PrepareStep::AddressSpace));
-        let mut argv = step.argv.iter().map(OsString::from).collect();
-        if !preparations.is_empty() {
-            argv = preparation::command(&self.program, &preparations, argv);
-        }
+        let argv = step.argv.iter().map(OsString::from).collect();
+        let argv = preparation::command(&self.program, &preparations, argv);
 
         let env = step
             .env
@@ -296,9 +313,7 @@ impl Wrapper {
             )
             .map_err(io::Error::other)?;
         let mut output = ended.output;
-        if !preparations.is_empty()
-            && let Some(reason) = preparation::failure(&output)
-        {
+        if let Some(reason) = preparation::failure(&output) {
             return Err(io::Error::other(reason));
         }
         // A test that has stopped itself was killed early, but would have used up its time.

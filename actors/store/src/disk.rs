@@ -5,12 +5,11 @@
     reason = "these directories are private, and no client names a path in them"
 )]
 
-use std::fs::{File, OpenOptions, TryLockError};
+use std::fs::{File, TryLockError};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use flotilla_os::files::{create_private_dirs, lock_error};
+use flotilla_os::files::{create_private_dirs, lock_error, private_options};
 
 /// The name of the file that is locked while its directory is in use.
 pub(crate) const LOCK: &str = "lock";
@@ -68,11 +67,10 @@ impl DirectoryLock {
     pub fn acquire(dir: &Path) -> Result<Option<Self>, DiskError> {
         create_directory(dir)?;
         let path = dir.join(LOCK);
-        let file = OpenOptions::new()
+        let file = private_options()
             .create(true)
             .truncate(false)
             .write(true)
-            .mode(0o600)
             .open(&path)
             .map_err(DiskError::at("open", &path))?;
         match file.try_lock() {
@@ -84,6 +82,7 @@ impl DirectoryLock {
 
     /// Whether a directory is locked. If it is not, this locks it for a moment.
     pub fn is_held(dir: &Path) -> bool {
+        // The temporary `Self` unlocks the file when it is dropped.
         File::options()
             .write(true)
             .open(dir.join(LOCK))

@@ -116,7 +116,7 @@ impl FailedFiles {
         let written = write(&dir, root, case, recipe);
         let path = written
             .inspect_err(|error| {
-                log::info!("cannot keep the assembled file of {}: {error}", case.name)
+                log::info!("cannot keep the assembled file of {}: {error}", case.name);
             })
             .ok();
         files.insert(case.id.clone(), path.clone());

@@ -80,9 +80,9 @@ impl Console {
         }
         let text = printable(text, self.color);
         if self.github {
-            self.send(&[control, &without_commands(&text)].concat())
+            self.send(&[control, &without_commands(&text)].concat());
         } else {
-            self.send(&[control, &text].concat())
+            self.send(&[control, &text].concat());
         }
     }
 

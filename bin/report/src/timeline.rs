@@ -106,9 +106,9 @@ impl SeenMachine {
     fn leave(&mut self, now: Duration, reason: &str) {
         self.break_off_transfer(now);
         if std::mem::take(&mut self.has_joined) {
-            self.mark(MarkKind::Loss, now, format!("left the run: {reason}"))
+            self.mark(MarkKind::Loss, now, format!("left the run: {reason}"));
         } else {
-            self.mark(MarkKind::Unused, now, format!("is not used: {reason}"))
+            self.mark(MarkKind::Unused, now, format!("is not used: {reason}"));
         }
     }
 }

@@ -213,7 +213,7 @@ impl Network {
     pub(super) async fn find(&mut self, request: &Request<'_>) {
         match self.find_peers(request).await {
             Ok(_) if request.writes_expected => {
-                self.why_not = Some(PeersError::WritesExpected.into())
+                self.why_not = Some(PeersError::WritesExpected.into());
             }
             Ok(peers) => self.peers = Some(peers),
             Err(why) => self.why_not = Some(why),

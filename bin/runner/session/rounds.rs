@@ -87,7 +87,7 @@ fn warn_of_missing(missing: Vec<IdParts<'_>>, tree: &Products) {
     }
     let paths: HashSet<String> = tree
         .trees()
-        .flat_map(|tree| tree.selected_names())
+        .flat_map(flotilla_suites::Tree::selected_names)
         .collect();
     let selected = tree
         .descriptions()

@@ -545,7 +545,9 @@ pub fn descriptors_for(jobs: usize) -> u64 {
 /// `first` round says so.
 pub fn with_quiet(settings: &Settings, tree: &Products, first: bool) -> Settings {
     let mut settings = settings.clone();
-    let mut variables = tree.trees().flat_map(|tree| tree.quiet_variables());
+    let mut variables = tree
+        .trees()
+        .flat_map(flotilla_suites::Tree::quiet_variables);
     if !settings.quiet
         && !settings.no_quiet
         && let Some(name) = variables.find(|name| is_on(name))

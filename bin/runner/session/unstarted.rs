@@ -175,7 +175,7 @@ impl Unstarted {
         if let Some(path) = &self.conformance {
             match all.files.file(path) {
                 Ok(file) => {
-                    all.add_conformance(Scorer::new(Box::new(|_| None), Vec::new()), Some(file))
+                    all.add_conformance(Scorer::new(Box::new(|_| None), Vec::new()), Some(file));
                 }
                 Err(error) => errors.push(error),
             }

@@ -167,7 +167,7 @@ fn report(tree: &Products, coverage_dir: Option<&Path>) {
     }
     if let Some(dir) = coverage_dir {
         let option = [b"--coverage-dir=", dir.as_os_str().as_encoded_bytes()].concat();
-        let option = shell_words::word(&flotilla_os::os_string(option));
+        let option = shell_words::word(flotilla_os::os_string(option));
         notice!(
             "runner: coverage is in {}; to merge it: tools/sanitizers/sancov_merger.py {}",
             dir.display(),

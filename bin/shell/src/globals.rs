@@ -170,7 +170,7 @@ fn install_test262<'js>(ctx: &Ctx<'js>, host: &Rc<Host>) -> Result<Object<'js>> 
     own.set("global", ctx.globals())?;
     define(&own, "gc", |ctx: Ctx<'_>| ctx.run_gc())?;
     define(&own, "detachArrayBuffer", |mut buffer: ArrayBuffer<'_>| {
-        buffer.detach()
+        buffer.detach();
     })?;
     let realms = Rc::clone(host);
     define(&own, "createRealm", move |ctx: Ctx<'js>| {

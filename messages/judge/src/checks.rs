@@ -408,6 +408,10 @@ mod tests {
             compared(false, "\n", "a\n").unwrap(),
             "line 1 of stdout is \"\", expected \"a\""
         );
+        assert_eq!(
+            compared(true, "\nb\n", "\na\n").unwrap(),
+            "line 2 of stdout is \"b\", expected \"a\""
+        );
         for by_line in [false, true] {
             let why = compared(by_line, "", "a\n").unwrap();
             assert_eq!(why, "no output on stdout; expected line 1: \"a\"");

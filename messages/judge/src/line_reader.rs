@@ -167,6 +167,7 @@ impl<'a> Comparison<'a> {
         let expected = self.expected.next();
         // An empty stream is one empty line to an exact comparison. If no line follows, "no output" says it better than
         // "line 1 is empty".
+        self.instead_of_nothing = None;
         if self.number == 1 && line.is_empty() {
             self.instead_of_nothing = expected;
         }

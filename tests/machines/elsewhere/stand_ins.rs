@@ -164,7 +164,7 @@ fn a_damaged_program_on_a_host_is_replaced() {
         |file| file.write_all_at(b"rot", 0).unwrap(),
         |file| {
             file.set_permissions(fs::Permissions::from_mode(0o644))
-                .unwrap()
+                .unwrap();
         },
     ];
     for damage in damages {

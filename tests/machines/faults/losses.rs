@@ -49,7 +49,7 @@ fn long_tests_pass_whatever_happens_to_all_peers() {
         ("restart --now", |fleet| fleet.restart_peers(&["--now"])),
         ("kill -9 of all", |fleet| kill_and_start(&fleet.peers)),
         ("rolling kill -9", |fleet| {
-            fleet.peers.chunks(1).for_each(kill_and_start)
+            fleet.peers.chunks(1).for_each(kill_and_start);
         }),
         ("rolling kill -9, a second apart", |fleet| {
             for peer in fleet.peers.chunks(1) {
@@ -89,7 +89,7 @@ fn timed(fleet: &Fleet, fault: fn(&Fleet)) -> (Duration, Duration) {
             run.reaches(|run| {
                 match run.seen.last() {
                     Some(line) if line.contains("no peer is left") => {
-                        deserted = Some(Instant::now())
+                        deserted = Some(Instant::now());
                     }
                     Some(line) if line.contains(" joined") => {
                         without_peers += deserted

@@ -5,6 +5,10 @@
 //! [`bridge::Bridge`] joins such machines in network namespaces, and a [`client::Client`] speaks to their Work ports.
 
 #![allow(
+    clippy::new_without_default,
+    reason = "these constructors create files and namespaces"
+)]
+#![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::panic,

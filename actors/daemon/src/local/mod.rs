@@ -383,8 +383,11 @@ impl LocalHandler {
         [work, status]: [Option<PortView>; 2],
         clients: ClientLoad,
     ) -> Overview {
-        let local = |index: usize, name| Some(port_view(name, self.listening.get(index)?));
-        let ports = [local(0, "Local"), work, status, local(1, "Local TCP")];
+        // The Local port listens on its unix socket first, and then on TCP if that is configured.
+        let mut listening = self.listening.iter();
+        let socket = listening.next().map(|it| port_view("Local", it));
+        let tcp = listening.next().map(|it| port_view("Local TCP", it));
+        let ports = [socket, work, status, tcp];
         let mut warnings = self.info.warnings.clone();
         warnings.extend(shown.standings.unsaved_reason);
         warnings.extend(shown.standings.warnings);

@@ -268,6 +268,7 @@ pub struct Open(watch::Sender<()>);
 impl Open {
     /// Counts one more connection, until the result is dropped.
     pub fn enter(&self) -> impl Sized + use<> {
+        // The channel carries nothing. It counts its receivers, and can wait until none is left.
         self.0.subscribe()
     }
 

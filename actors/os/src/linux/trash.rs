@@ -7,7 +7,7 @@ use std::path::Path;
 use rustix::fs::{self, AtFlags, CWD, Dir, Mode, OFlags, RawMode};
 use rustix::io::Errno;
 
-/// The permission bits of all directories in a workspace.
+/// The permission bits of a directory that is usable again.
 pub const DIRECTORY_MODE: RawMode = 0o755;
 
 /// The flags that open a directory, but not a link to one.
@@ -99,21 +99,27 @@ impl Trash {
                 return Ok(());
             }
             for name in names {
-                match fs::unlinkat(&self.directory, &name[..], AtFlags::empty()) {
-                    Err(Errno::ISDIR | Errno::PERM) => {}
-                    removed => {
-                        removed?;
-                        continue;
-                    }
+                match self.remove(&name) {
+                    // A process that is still ending has removed something. The next round goes on.
+                    Err(Errno::NOENT) => {}
+                    removed => removed?,
                 }
-                let inner = open_directory(&self.directory, &name)?;
-                set_directory_mode(&inner)?;
-                for name in self::names(&inner)? {
-                    self.take(inner.as_fd(), &name)?;
-                }
-                fs::unlinkat(&self.directory, &name[..], AtFlags::REMOVEDIR)?;
             }
         }
+    }
+
+    /// Removes an entry of the trash. The directories in it become entries themselves.
+    fn remove(&mut self, name: &[u8]) -> Result<(), Errno> {
+        match fs::unlinkat(&self.directory, name, AtFlags::empty()) {
+            Err(Errno::ISDIR | Errno::PERM) => {}
+            removed => return removed,
+        }
+        let inner = open_directory(&self.directory, name)?;
+        set_directory_mode(&inner)?;
+        for name in names(&inner)? {
+            self.take(inner.as_fd(), &name)?;
+        }
+        fs::unlinkat(&self.directory, name, AtFlags::REMOVEDIR)
     }
 
     fn take_directory(&mut self, from: BorrowedFd<'_>, name: &[u8]) -> Result<(), Errno> {

@@ -6,6 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use flotilla_messages::{Captured, CaseId, OutputViewer, PrintedTo, TestName};
+use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::{Errno, ioctl_fionbio, read};
 
 /// How many bytes beyond the cap are read from a file at once.
@@ -222,17 +223,15 @@ impl<'a> Stream<'a> {
     }
 }
 
-/// Frees the first bytes of a file where that is possible, so that a test that never stops printing does not fill the disk.
+/// Frees the first bytes of a file, so that a test that never stops printing does not fill the disk.
 fn free_space(file: &File, bytes: u64) {
-    {
-        use rustix::fs::{FallocateFlags, fallocate};
-        let _ = fallocate(
-            file,
-            FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE,
-            0,
-            bytes,
-        );
-    }
+    // Some file systems have no holes, and then the file just stays as it is.
+    let _ = fallocate(
+        file,
+        FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE,
+        0,
+        bytes,
+    );
 }
 
 /// How much of a process's latest output can be looked at while it runs, in bytes.

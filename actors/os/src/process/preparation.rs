@@ -14,7 +14,9 @@ use rustix::process::{
     Resource, Rlimit, Signal, ioctl_tiocsctty, set_parent_process_death_signal, setrlimit, setsid,
     umask,
 };
+use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGXFSZ};
 
+use crate::interrupts::survive;
 use crate::linux::namespaces::isolate_network;
 
 /// The first argument that makes a program call [`main`].
@@ -56,6 +58,9 @@ pub enum PrepareStep {
     /// For a command that serves the run: starts a session without a terminal, and gets SIGTERM when the thread that
     /// started it ends.
     Attendant,
+    /// For a test whose supervisor may be killed: gets SIGKILL when the thread that started it ends,
+    /// and ignores none of the signals that a service or `nohup` may have left ignored.
+    Supervised,
     /// Forbids core files.
     NoCore,
     /// Limits the address space, in bytes.
@@ -70,6 +75,7 @@ impl PrepareStep {
             Self::OwnNetwork => "network".into(),
             Self::Terminal => "terminal".into(),
             Self::Attendant => "attendant".into(),
+            Self::Supervised => "supervised".into(),
             Self::NoCore => "no-core".into(),
             Self::AddressSpace(bytes) => format!("address-space={bytes}"),
             Self::Umask(mask) => format!("umask={mask}"),
@@ -84,6 +90,7 @@ impl PrepareStep {
                 Self::OwnNetwork,
                 Self::Terminal,
                 Self::Attendant,
+                Self::Supervised,
                 Self::NoCore,
             ]
             .into_iter()
@@ -111,6 +118,14 @@ impl PrepareStep {
                 "start a session",
                 setsid().and_then(|_| set_parent_process_death_signal(Some(Signal::TERM))),
             ),
+            Self::Supervised => {
+                // The exec turns these handlers into the default actions.
+                survive(&[SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGXFSZ]);
+                (
+                    "follow its supervisor",
+                    set_parent_process_death_signal(Some(Signal::KILL)),
+                )
+            }
             Self::NoCore => ("forbid core files", limit(Resource::Core, 0, 0)),
             // The hard limit is that of Node's tools/test.py.
             Self::AddressSpace(bytes) => (

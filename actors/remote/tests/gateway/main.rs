@@ -249,6 +249,16 @@ async fn inputs_and_outputs_arrive_whole_with_each_digest_function_and_only_once
 }
 
 #[tokio::test]
+async fn a_plan_may_be_longer_than_one_argument() {
+    let mut case = script("test ${#A},${#B} = 100000,100000");
+    for name in ["A", "B"] {
+        case.env.insert(name.into(), "x".repeat(100_000));
+    }
+    let judged = Site::new(Sha256, false).judged(case).await;
+    assert_eq!(judged.judgement.outcome, Outcome::Pass);
+}
+
+#[tokio::test]
 async fn signals_timeouts_and_leftovers_are_reported() {
     let mut site = Site::new(Sha256, false);
     let crashed = site.judged(script("kill -SEGV $$")).await;

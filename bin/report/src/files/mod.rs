@@ -23,10 +23,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use flotilla_os::files::{is_device, is_pipe, private_options, private_permissions};
-use flotilla_os::stdio::{open_pipe_if_read, standard_stream, wait_for_room};
+use flotilla_os::stdio::{open_pipe_if_read, standard_stream, wait_for_room, write_to_pipe};
 use flotilla_os::{ReadRoot, WriteRoot};
-use tokio::io::AsyncWriteExt;
-use tokio::net::unix::pipe;
 
 /// The files of all reports of a run: each has its own, and the run's exit code depends on whether all were written.
 #[derive(Debug, Default)]
@@ -602,12 +600,8 @@ impl PipeReport {
             }
             opened = open_pipe_if_read(&self.path)?;
         };
-        let mut pipe = pipe::Sender::from_file(pipe)?;
-        let mut rest = &self.bytes[..];
-        while !rest.is_empty() {
-            tokio::time::timeout(STALL_TIMEOUT, pipe.write_buf(&mut rest))
-                .await
-                .map_err(|_| no_reader())??;
+        if !write_to_pipe(pipe, &self.bytes, STALL_TIMEOUT).await? {
+            return Err(no_reader());
         }
         Ok(())
     }

@@ -33,7 +33,7 @@ impl Tap {
     pub fn to_file(file: impl Write + 'static) -> Self {
         let mut log = LineLog::new(file, "--logfile");
         Self::over(Box::new(move |text| {
-            log.write(&printable(text.as_bytes(), false))
+            log.write(&printable(text.as_bytes(), false));
         }))
     }
 

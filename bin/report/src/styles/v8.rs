@@ -301,22 +301,19 @@ impl Reporter for Stream {
         if let Some(text) = message(event) {
             self.console.line(&text);
         }
-        match &event.kind {
-            EventKind::Finished(report) => {
-                let verdict = match report.outcome {
-                    Outcome::Skip => "SKIP",
-                    _ if report.as_expected => "PASS",
-                    Outcome::Pass => "UNEXPECTED PASS",
-                    other => other.as_str(),
-                };
-                self.console
-                    .line(&format!("{verdict}: {}", on_one_line(&report.name.path())));
-                if let Some(context) = &self.context {
-                    let block = failure::block(report, context, &self.console);
-                    self.console.write(&block);
-                }
+        if let EventKind::Finished(report) = &event.kind {
+            let verdict = match report.outcome {
+                Outcome::Skip => "SKIP",
+                _ if report.as_expected => "PASS",
+                Outcome::Pass => "UNEXPECTED PASS",
+                other => other.as_str(),
+            };
+            self.console
+                .line(&format!("{verdict}: {}", on_one_line(&report.name.path())));
+            if let Some(context) = &self.context {
+                let block = failure::block(report, context, &self.console);
+                self.console.write(&block);
             }
-            _ => {}
         }
     }
 }

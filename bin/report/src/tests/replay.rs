@@ -98,7 +98,7 @@ fn reports(
     events.for_each(|event| {
         reporters
             .iter_mut()
-            .for_each(|reporter| reporter.event(&event))
+            .for_each(|reporter| reporter.event(&event));
     });
     paths
         .iter()

@@ -280,7 +280,9 @@ impl<'a> TestSearch<'a> {
                 .map(excerpt)
                 .unwrap_or_default(),
             unexpected: !report.as_expected,
-            expected: expectation.map(|one| one.words()).unwrap_or_default(),
+            expected: expectation
+                .map(flotilla_messages::Expectation::words)
+                .unwrap_or_default(),
             expected_because: expectation
                 .and_then(|one| one.reason.clone().or_else(|| one.doubt.clone())),
             attempts: report

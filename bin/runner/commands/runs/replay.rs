@@ -100,7 +100,7 @@ pub fn replay(place: &RecordPlace, args: &ReplayArgs) -> Result<ExitCode, Comman
         match place.open(&args.run) {
             // The first line of the log is not written yet.
             Err(CommandError::Record(RecordError::Running(_))) if args.follow => {
-                std::thread::sleep(POLL_INTERVAL)
+                std::thread::sleep(POLL_INTERVAL);
             }
             reader => break reader?,
         }

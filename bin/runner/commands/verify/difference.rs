@@ -232,10 +232,10 @@ impl<'a> Conditions<'a> {
             // V8's runner replaces the judges of a predictable build only when their tests start.
             Judge::Allocations { .. } => return facts,
             Judge::Template { fails, .. } => {
-                facts.push(("expected exit with an error", json!(fails)))
+                facts.push(("expected exit with an error", json!(fails)));
             }
             Judge::FileCheck { fails, .. } => {
-                facts.push(("expected exit with an error", json!(fails)))
+                facts.push(("expected exit with an error", json!(fails)));
             }
             Judge::Exception {
                 expected,

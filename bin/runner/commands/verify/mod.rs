@@ -128,7 +128,7 @@ impl Comparison<'_> {
                     ));
                 }
                 Ok(case) if self.conditions.argv(&case) == own.argv => {
-                    lack = TestDifference::Repeated
+                    lack = TestDifference::Repeated;
                 }
                 Ok(_) => {}
                 Err(unrunnable) => {

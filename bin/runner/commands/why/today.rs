@@ -123,7 +123,7 @@ impl TodaysTree {
         let names: BTreeSet<String> = self
             .products
             .trees()
-            .flat_map(|tree| tree.selected_names())
+            .flat_map(flotilla_suites::Tree::selected_names)
             .collect();
         names.into_iter().collect()
     }

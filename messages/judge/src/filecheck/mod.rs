@@ -177,10 +177,22 @@ impl<'t, 'd> Matcher<'t, 'd> {
             self.move_to(directive, end.max(self.rest.start))?;
         }
         match directive.kind {
-            DirectiveKind::Check | DirectiveKind::Same => self.find(directive)?,
+            DirectiveKind::Check | DirectiveKind::Same => {
+                let pattern = self.compile(directive)?;
+                self.find(directive, &pattern)?;
+            }
             DirectiveKind::Count(count) => {
-                for _ in 0..count {
-                    self.find(directive)?;
+                let mut pattern = self.compile(directive)?;
+                let has_variables = directive
+                    .pieces
+                    .iter()
+                    .any(|piece| matches!(piece, Piece::Variable(_)));
+                for repetition in 0..count {
+                    // The last match may have changed a variable that the pattern uses.
+                    if has_variables && repetition > 0 {
+                        pattern = self.compile(directive)?;
+                    }
+                    self.find(directive, &pattern)?;
                 }
             }
             DirectiveKind::Next => self.next(directive)?,
@@ -240,19 +252,18 @@ impl<'t, 'd> Matcher<'t, 'd> {
     }
 
     /// Searches from the current position, or in the rest of the current line.
-    fn find(&mut self, directive: &Directive) -> Result<(), Failure> {
-        let pattern = self.compile(directive)?;
+    fn find(&mut self, directive: &Directive, pattern: &Pattern) -> Result<(), Failure> {
         let mut within = self.rest;
         if directive.kind == DirectiveKind::Same
             && let Some(end) = self.end_of_line()
         {
             within.end = within.end.min(end);
         }
-        let Some(found) = self.search(directive, &pattern, within)? else {
+        let Some(found) = self.search(directive, pattern, within)? else {
             return Err(self.missing(directive, within));
         };
         self.move_to(directive, found.range.end)?;
-        self.set(directive, &pattern, &found)
+        self.set(directive, pattern, &found)
     }
 
     fn next(&mut self, directive: &Directive) -> Result<(), Failure> {
@@ -401,7 +412,8 @@ impl Matcher<'_, '_> {
 
     /// Names a possible match: the first place where a shortened form of the directive matches.
     fn hint(&self, directive: &Directive) -> String {
-        let mut budget = self.budget;
+        // A hint is worth a hundredth of what a verdict may cost.
+        let mut budget = Budget(self.budget.0.min(Budget::FULL.0 / 100));
         let mut pieces = directive.pieces.clone();
         // A text that is missing in one line may occur whole in another. Other directives have searched for it already.
         if !matches!(directive.kind, DirectiveKind::Next | DirectiveKind::Same) {

@@ -50,8 +50,8 @@ pub(super) enum CheckError {
 
 /// The work that is left for judging one output. One step is about the time to search one byte.
 ///
-/// The budget ends a test with endless or countless CHECK lines. Backtracking has a limit for each search, since
-/// `fancy-regex` does not tell how much of it a search has needed.
+/// The budget ends a test with endless or countless CHECK lines. `fancy-regex` does not tell how often a
+/// search has backtracked, so each search begins with a low limit, and pays in advance for a higher one.
 #[derive(Clone, Copy)]
 pub(super) struct Budget(pub(super) usize);
 
@@ -63,6 +63,19 @@ impl Budget {
     const COMPILING_A_BYTE: usize = 100;
     /// The steps to backtrack once.
     const BACKTRACKING: usize = 50;
+    /// The steps to begin a search, which pay for its first backtracks.
+    const SEARCHING: usize = 1_000;
+    /// How often a search may backtrack before it has to pay for more.
+    const FREE_BACKTRACKS: usize = 100;
+
+    /// Pays for compiling a regular expression, and compiles it.
+    fn compile(&mut self, source: &str, backtracks: usize) -> Result<PythonPattern, CheckError> {
+        self.spend(Self::COMPILING + source.len() * Self::COMPILING_A_BYTE)?;
+        PythonPattern::with_limit(source, backtracks).map_err(|error| CheckError::Regex {
+            regex: source.to_owned(),
+            source: error,
+        })
+    }
 
     fn spend(&mut self, steps: usize) -> Result<(), TooManySteps> {
         self.0 = self.0.checked_sub(steps).ok_or(TooManySteps)?;
@@ -72,6 +85,7 @@ impl Budget {
 
 /// A directive's regular expression, and the groups that set variables.
 pub(super) struct Pattern {
+    source: String,
     regex: PythonPattern,
     captures: Vec<Capture>,
 }
@@ -142,14 +156,12 @@ impl Pattern {
                 return Err(CheckError::TooLarge);
             }
         }
-        budget.spend(Budget::COMPILING + source.len() * Budget::COMPILING_A_BYTE)?;
-        match PythonPattern::with_limit(&source, budget.0 / Budget::BACKTRACKING) {
-            Ok(regex) => Ok(Self { regex, captures }),
-            Err(error) => Err(CheckError::Regex {
-                regex: source,
-                source: error,
-            }),
-        }
+        let regex = budget.compile(&source, Budget::FREE_BACKTRACKS)?;
+        Ok(Self {
+            source,
+            regex,
+            captures,
+        })
     }
 
     /// The first match within this range of the text, which may extend beyond the end. The pattern sees what precedes
@@ -165,10 +177,20 @@ impl Pattern {
         if within.start > text.len() {
             return Ok(None);
         }
-        let input = RegexInput::new(text)
-            .from_pos(within.start)
-            .anchored(anchor == Anchor::Start);
-        let found = self.regex.search(input)?.and_then(|groups| {
+        let input = || {
+            RegexInput::new(text)
+                .from_pos(within.start)
+                .anchored(anchor == Anchor::Start)
+        };
+        budget.spend(Budget::SEARCHING)?;
+        let mut searched = self.regex.search(input());
+        let mut backtracks = Budget::FREE_BACKTRACKS;
+        while searched.is_err() {
+            backtracks *= 4;
+            budget.spend(backtracks.saturating_mul(Budget::BACKTRACKING))?;
+            searched = budget.compile(&self.source, backtracks)?.search(input());
+        }
+        let found = searched?.and_then(|groups| {
             Some(Found {
                 range: groups.get(0)?.range(),
                 groups,

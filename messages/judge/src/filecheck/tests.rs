@@ -352,6 +352,16 @@ fn why_soon(test: &str, output: &str) -> Option<String> {
 }
 
 #[test]
+fn searches_that_backtrack_share_one_budget_but_plain_repetitions_are_cheap() {
+    let costly = |count| format!(r"CHECK-COUNT-{count}: {{{{(?:(a|aa)+\1b)?}}}}");
+    let output = "a".repeat(10);
+    assert_eq!(why_soon(&costly(1), &output), None);
+    let why = why_soon(&costly(100), &output).unwrap();
+    assert!(why.contains("more steps than are allowed"), "{why}");
+    assert_eq!(why_soon("CHECK-COUNT-500: x", &"x\n".repeat(500)), None);
+}
+
+#[test]
 fn too_much_work_fails() {
     let reason =
         "CHECK in line 1 of the test cannot be checked: matching takes more steps than are allowed";

@@ -162,9 +162,9 @@ impl V8Suite {
                     utf8: file.utf8,
                 };
                 if several {
-                    found.push((file.name.to_owned(), key))
+                    found.push((file.name.to_owned(), key));
                 } else {
-                    visit(file.name, TestKey(key.pack()))
+                    visit(file.name, TestKey(key.pack()));
                 }
             };
             walk(

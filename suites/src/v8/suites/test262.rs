@@ -78,9 +78,9 @@ pub fn test262(
         .filter(|(feature, _)| matter.has_feature(feature));
     for (_, of_feature) in of_features {
         if rules.splits_feature_flags {
-            flags.extend(of_feature.split(' ').map(String::from))
+            flags.extend(of_feature.split(' ').map(String::from));
         } else {
-            flags.push(of_feature.clone())
+            flags.push(of_feature.clone());
         }
     }
     flags.push("--no-arguments".into());

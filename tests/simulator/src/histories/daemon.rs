@@ -256,13 +256,13 @@ impl Daemon {
         for effect in effects(|out| self.registry.handle(room.now, input, out)) {
             match effect {
                 Dial { key, addresses } => {
-                    room.post(Step::Status(status::Input::Dial { key, addresses }))
+                    room.post(Step::Status(status::Input::Dial { key, addresses }));
                 }
                 Announced { issuer, serial } => {
                     room.post(Step::Trust(trust::Input::Announced { issuer, serial }));
                 }
                 Feedback(feedback) => {
-                    room.post(Step::Membership(membership::Input::Link(feedback)))
+                    room.post(Step::Membership(membership::Input::Link(feedback)));
                 }
                 Warn(warning) => panic!(
                     "protocol: no key has a twin, but m{} warns: {warning}",
@@ -372,7 +372,7 @@ impl Daemon {
                 }
                 Trust(TrustInput::LinkUp(key)) => room.post(Step::Trust(trust::Input::LinkUp(key))),
                 Trust(TrustInput::LinkDown(key)) => {
-                    room.post(Step::Trust(trust::Input::LinkDown(key)))
+                    room.post(Step::Trust(trust::Input::LinkDown(key)));
                 }
                 Report(report) => room.post(Step::Registry(registry::Input::Link(report))),
                 Trust(TrustInput::Announced { .. }) => {

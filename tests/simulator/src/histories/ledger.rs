@@ -66,7 +66,7 @@ impl Ledger {
             TrustRecord::Bar(key) => state.barred.push(key),
             TrustRecord::NoBar(key) => state.barred.retain(|other| *other != key),
             TrustRecord::NoStatement(issuer) => {
-                state.statements.retain(|other| other.issuer() != issuer)
+                state.statements.retain(|other| other.issuer() != issuer);
             }
             TrustRecord::Statement(new) => {
                 let held = self

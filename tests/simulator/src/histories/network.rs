@@ -283,7 +283,7 @@ impl Room {
                     self.transmit(other, Frame::Control(Input::Hello(hello)));
                 }
                 Effect::SendRefused(refused) => {
-                    self.transmit(other, Frame::Control(Input::Refused(refused)))
+                    self.transmit(other, Frame::Control(Input::Refused(refused)));
                 }
                 Effect::SendHeartbeat => self.transmit(other, Frame::Control(Input::Heartbeat)),
                 Effect::SendBye(reason) => self.transmit(other, Frame::Control(Input::Bye(reason))),

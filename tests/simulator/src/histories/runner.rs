@@ -340,7 +340,7 @@ impl Runner {
                     }
                 }
                 Unresponsive { key, .. } => {
-                    self.tell_daemon(room, Step::Status(status::Input::Doubt(key)))
+                    self.tell_daemon(room, Step::Status(status::Input::Doubt(key)));
                 }
                 Part { peer, part } => room.post(Step::Aggregator(AggregatorMsg::Event(
                     EventKind::Peer(PeerNews { peer, part }),

@@ -159,7 +159,7 @@ impl WorkPort {
             (News::Work(WorkMessage::Withdraw(_)), true) if lie(room) == Some(Lie::Babbles) => {}
             (News::Work(message), true) => self.session(room, socket, Input::Said(message)),
             (News::Ended(end), true) => {
-                self.session(room, socket, Input::LinkEnded(end.to_string()))
+                self.session(room, socket, Input::LinkEnded(end.to_string()));
             }
             (News::Suspected(_) | News::Status(_), _) => {}
         }

@@ -105,7 +105,7 @@ fn neighbours_cannot_withhold_a_revocation() {
 #[test]
 fn a_hub_and_leaves_that_trust_nobody_else_can_use_each_other_at_little_cost() {
     let mut world = star(SIZE, |_, setup| {
-        (setup.policy, setup.is_new) = (NO_CHAINS, true)
+        (setup.policy, setup.is_new) = (NO_CHAINS, true);
     });
     let dials = world.dials;
     world.run(40);

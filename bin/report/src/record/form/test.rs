@@ -535,7 +535,7 @@ impl From<ProcessForm> for Output {
 impl From<Captured> for StreamForm {
     fn from(captured: Captured) -> Self {
         let (head, tail) = captured.parts();
-        let [text, tail] = [head, tail].map(|part| text_of(&flotilla_os::os_string(part)));
+        let [text, tail] = [head, tail].map(|part| text_of(flotilla_os::os_string(part)));
         Self {
             text,
             cut_bytes: captured.cut(),
