@@ -145,7 +145,7 @@ pub struct Counts {
     pub flaky: u64,
     /// Those of `expected` that failed, crashed or timed out, without the flaky ones.
     pub failed_as_expected: u64,
-    /// Those of `expected` that skipped themselves ([`Outcome::Skip`](crate::Outcome::Skip)).
+    /// Those of `expected` that skipped themselves ([`Outcome::Skip`]).
     pub skipped: u64,
     /// Tests, with any outcome, that left processes behind.
     pub leaked: u64,

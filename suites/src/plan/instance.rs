@@ -77,7 +77,7 @@ impl InstanceKey {
 /// A selected test that exists, and the reason if it is skipped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listed {
-    /// Identifies the test. [`Cases::case`] also makes the cases of skipped tests. A test that is skipped before
+    /// Identifies the test. [`Cases::case`](flotilla_messages::Cases::case) also makes the cases of skipped tests. A test that is skipped before
     /// variants has an empty variant name, and an id without a variant.
     pub id: CaseId,
     /// True if the test is marked HEAVY.

@@ -2,7 +2,7 @@
 //!
 //! At its start, the runner spawns a small process, the reaper, whose standard input is a pipe that only the runner
 //! holds. When that pipe ends, the runner is gone, and the reaper kills every process whose environment contains the
-//! run's [marker](crate::process::marker). This costs the tests nothing, and finds grandchildren that left their
+//! run's [marker]. This costs the tests nothing, and finds grandchildren that left their
 //! group and session. A runner may die in the middle of a spawn. The half-made child then holds a copy of the pipe
 //! until it has become the test's program, so the end of the pipe also shows that no more processes will follow.
 //!
