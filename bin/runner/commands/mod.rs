@@ -58,7 +58,7 @@ TESTS are suites, tests (mjsunit/array-sort), globs ('webkit/fast/*') or paths.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CommandError {
     #[error(transparent)]
-    App(#[from] AppError),
+    App(Box<AppError>),
     #[error(transparent)]
     Subcommand(#[from] SubcommandError),
     #[error(transparent)]
@@ -85,6 +85,12 @@ pub(crate) enum CommandError {
     Output(#[from] io::Error),
     #[error("cannot print: {0}")]
     Help(#[source] io::Error),
+}
+
+impl From<AppError> for CommandError {
+    fn from(error: AppError) -> Self {
+        Self::App(Box::new(error))
+    }
 }
 
 impl CommandError {

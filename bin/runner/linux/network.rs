@@ -114,7 +114,10 @@ enum PeersError {
     #[error(transparent)]
     Connect(#[from] ConnectError),
     #[error("{source} (this home is {})", home.display())]
-    OtherIdentity { home: PathBuf, source: ConnectError },
+    OtherIdentity {
+        home: PathBuf,
+        source: Box<ConnectError>,
+    },
     #[error("the peerd at {0} did not answer within {millis} ms", millis = .1.as_millis())]
     Silent(Endpoint, Duration),
     #[error(transparent)]
@@ -492,7 +495,7 @@ impl Network {
             Ok(Err(source @ ConnectError::OtherIdentity { .. })) => {
                 Err(PeersError::OtherIdentity {
                     home: home.path().into(),
-                    source,
+                    source: Box::new(source),
                 })
             }
             Ok(Err(error)) => Err(error.into()),
