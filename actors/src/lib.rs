@@ -18,6 +18,5 @@ mod terminal;
 mod tests;
 
 pub use drive::{drive, run};
-pub use flotilla_os::terminal::TypedKeys;
 pub use options::{RunError, RunOptions};
 pub use stop::StopSource;

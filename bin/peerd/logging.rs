@@ -12,12 +12,13 @@
 use std::fmt::Write as _;
 use std::fs::{File, Metadata, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use flotilla_messages::untrusted_text;
+use flotilla_os::files::is_same_file;
 use log::{LevelFilter, Record};
 
 use crate::peerd::config;
@@ -206,7 +207,7 @@ impl LogFile {
         match std::fs::symlink_metadata(&self.path) {
             // Such as /dev/stdout: the file behind it is somebody else's.
             Ok(named) if named.is_symlink() => return Ok(()),
-            Ok(named) if (named.dev(), named.ino()) == (open.dev(), open.ino()) => {
+            Ok(named) if is_same_file(&named, &open) => {
                 let mut old = self.path.clone().into_os_string();
                 old.push(".1");
                 std::fs::rename(&self.path, old)?;

@@ -5,13 +5,14 @@
     reason = "the user names these files, which may be pipes or devices"
 )]
 
-use std::fs::{File, Metadata};
+use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+
+use flotilla_os::files::is_same_file;
 
 /// How often to look for new lines.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -93,9 +94,8 @@ impl Tail {
 
     /// Whether the path now belongs to another file.
     fn replaced(&self, path: &Path) -> bool {
-        let identity = |meta: Metadata| (meta.dev(), meta.ino());
         match (self.file.metadata(), std::fs::metadata(path)) {
-            (Ok(open), Ok(named)) => identity(open) != identity(named),
+            (Ok(open), Ok(named)) => !is_same_file(&open, &named),
             // The file was renamed, and there is no new one yet.
             _ => false,
         }

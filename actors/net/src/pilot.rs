@@ -9,14 +9,15 @@
     reason = "the file is created anew, and its owner and mode are checked when it is read"
 )]
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use flotilla_messages::Fingerprint;
+use flotilla_os::files::private_options;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc::unbounded_channel;
 use tokio::time::timeout;
@@ -90,10 +91,9 @@ impl PilotFile {
     /// The file exists, or cannot be written.
     pub fn write(&self, path: &Path) -> io::Result<()> {
         let text = toml::to_string(self).map_err(io::Error::other)?;
-        OpenOptions::new()
+        private_options()
             .write(true)
             .create_new(true)
-            .mode(0o600)
             .open(path)?
             .write_all(text.as_bytes())
     }

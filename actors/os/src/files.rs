@@ -262,7 +262,7 @@ pub fn lacks_record_locks(file: &File) -> bool {
 
 /// Whether the error of an attempt to lock a file means that its file system has no locks, as NFS without lockd and
 /// Lustre without `flock`.
-pub fn means_no_locks(error: &io::Error) -> bool {
+fn means_no_locks(error: &io::Error) -> bool {
     matches!(
         Errno::from_io_error(error),
         Some(Errno::NOLCK | Errno::NOSYS | Errno::OPNOTSUPP)

@@ -4,10 +4,10 @@ use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use flotilla_actors::TypedKeys;
 use flotilla_messages::{Cases, Reporter};
 use flotilla_os::ReadRoot;
 use flotilla_os::interrupts::Interrupts;
+use flotilla_os::terminal::TypedKeys;
 use flotilla_report::terminal::{can_redraw, has_keys};
 use flotilla_report::{
     Bar, CUTOFF, Commands, Compact, Completion, Conformance, Console, Context, Dots, Ending,

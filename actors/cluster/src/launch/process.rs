@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_net::link::Duplex;
+use flotilla_os::machine::own_program;
 use flotilla_os::process::marker;
 use flotilla_os::process::preparation::{self, PrepareStep};
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
@@ -74,7 +75,7 @@ pub(super) async fn start(
     let mut command = Command::new(if program.exists() {
         program
     } else {
-        "/proc/self/exe".as_ref()
+        own_program()
     });
     command
         .args(words.iter().skip(1))

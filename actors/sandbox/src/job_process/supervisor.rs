@@ -10,6 +10,7 @@ use std::process::{Command, ExitCode, ExitStatus};
 
 use flotilla_messages::Extent;
 use flotilla_os::linux::procfs;
+use flotilla_os::machine::own_program;
 use flotilla_os::process::keep_child_status;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{
@@ -18,8 +19,7 @@ use rustix::process::{
 };
 
 use super::probes::{self, ProbeError};
-use super::relay;
-use super::{JobSetup, UNFIT, read_frame};
+use super::{JobSetup, UNFIT, read_frame, relay};
 use crate::confine::{ConfineError, Doing};
 use crate::limits::{Excess, JobLimits, LimitWatch};
 
@@ -147,7 +147,7 @@ fn watch(setup: &JobSetup, orders: &File) -> Result<(), JobError> {
     setup.confinement.prepare_child()?;
     // The job process is this program once more, with the same words and one added.
     let mut words = std::env::args_os();
-    let mut command = Command::new("/proc/self/exe");
+    let mut command = Command::new(own_program());
     command
         .arg0(words.next().unwrap_or_default())
         .args(words)

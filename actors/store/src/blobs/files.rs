@@ -18,6 +18,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use flotilla_messages::inputs::{Digest, MAX_PACK_SIZE, Pack, Unpacked};
+use flotilla_os::files::FileStamp;
 use flotilla_os::is_damage;
 use flotilla_os::sealed::{Magic, array, take};
 use rayon::prelude::*;
@@ -117,7 +118,7 @@ pub(super) fn packs(dir: &Path) -> Result<Vec<Indexed>, DiskError> {
         };
         Ok(Indexed {
             size: meta.size(),
-            used: mtime(&meta),
+            used: FileStamp::from(&meta).modified,
             path,
             name,
             list,
@@ -142,10 +143,6 @@ pub(super) fn pack_names(dir: &Path) -> Result<Vec<(PathBuf, Digest)>, DiskError
     Ok(found)
 }
 
-fn mtime(meta: &fs::Metadata) -> i64 {
-    flotilla_os::nanoseconds(meta.mtime(), meta.mtime_nsec())
-}
-
 /// Finds the blobs whose digests begin with this byte. Returns digest, size in bytes and time of last use.
 pub(super) fn index(dir: &Path, first: u8) -> Result<Vec<(Digest, u64, i64)>, DiskError> {
     let first = format!("{first:02x}");
@@ -168,7 +165,7 @@ pub(super) fn index(dir: &Path, first: u8) -> Result<Vec<(Digest, u64, i64)>, Di
         };
         match digest {
             Some(digest) if meta.is_file() => {
-                blobs.push((digest, meta.size(), mtime(&meta)));
+                blobs.push((digest, meta.size(), FileStamp::from(&meta).modified));
             }
             _ => log::warn!("ignoring {}, which is not a blob", entry.path().display()),
         }
