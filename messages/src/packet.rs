@@ -1,8 +1,8 @@
 //! The signed work packet: a client's request that a peer run its tests, for one connection.
 //!
-//! It is signed although the link is authenticated, so that a peer's log can prove which key made a request. A packet
+//! A packet is signed although the link is authenticated, so that a peer's log can prove which key made a request. A packet
 //! is valid only on one connection (identified by that connection's exporter value), for one recipient and one tree.
-//! Its time is informational and never checked.
+//! The time in a packet is informational and never checked.
 //!
 //! The bytes: the signer's Ed25519 public key (32), the signature (64), then the body, the CBOR form of
 //! [`WorkPacket`]. The signature covers the domain and the exact body.

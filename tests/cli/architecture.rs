@@ -21,7 +21,7 @@ const LINUX_ONLY: [&str; 6] = [
     "actors/store/src/blobs",
     "actors/store/src/cleaning.rs",
     "actors/store/src/workspace",
-    // It starts the job process of the sandbox, among others.
+    // This file starts the job process of the sandbox, among others.
     "bin/helper_process.rs",
     "bin/peerd",
     "bin/runner/linux",

@@ -178,7 +178,7 @@ impl Ports {
         boot: u64,
         confinement: Option<Extent>,
     ) -> Result<Self, StartError> {
-        // Its clones share the count of open connections, and the records of earlier links.
+        // The clones of these settings share the count of open connections, and the records of earlier links.
         let common = link::Settings::new(Hello {
             versions: settings.versions,
             name: settings.name.clone(),

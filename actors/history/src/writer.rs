@@ -201,9 +201,9 @@ impl Recorder {
 impl Reporter for Recorder {
     fn event(&mut self, event: &Event) {
         match &event.kind {
-            // It tested nothing, so its earlier outcome still holds.
+            // A test that skipped itself has tested nothing, so its earlier outcome still holds.
             EventKind::Finished(report) if report.outcome == Outcome::Skip => {}
-            // It may still fail in a process of its own, where it also takes longer.
+            // A test that passed warm may still fail in a process of its own, where it also takes longer.
             EventKind::Finished(report) if report.has_warmth(Warmth::Warm) => {}
             EventKind::Finished(report) => {
                 self.all += 1;
@@ -439,7 +439,7 @@ impl HistoryThread {
     fn try_write(&mut self) -> Result<(), DatabaseError> {
         let db = opened(&mut self.db, &self.path, &self.configuration)?;
         if self.engine.stamp() != self.stamp {
-            // It is unknown which build the verdicts are from.
+            // The engine has changed, so the verdicts may be from either build.
             self.engine = EngineFiles::default();
         }
         db.set_engine(&self.engine)?;

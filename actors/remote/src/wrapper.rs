@@ -2,9 +2,9 @@
 //!
 //! Servers lose the signal that ended a process, count a timeout as an error of their own, and may cut output. So the
 //! wrapper starts the test as a pool would, enforces its time limit, and writes the result to the action's output files.
-//! It exits with 0 whatever the test did.
+//! The wrapper exits with 0 whatever the test did.
 //!
-//! The plan is the wrapper's argument, so that most actions need no input of their own. Plan and report are JSON.
+//! The plan is in the wrapper's arguments, so that most actions need no input of their own. Plan and report are JSON.
 
 #![allow(
     clippy::disallowed_methods,
@@ -177,7 +177,7 @@ fn run_action(plan: &str) -> io::Result<()> {
     let program = std::path::absolute(program)?.into_os_string();
     let root = std::env::current_dir()?;
     let run = RunId::random();
-    // It may lack a writable /tmp as well.
+    // The worker's sandbox may lack a writable /tmp as well.
     let make_tmp = |parent| {
         let dir = scratch::path(&run, parent);
         scratch::make(&dir)?;

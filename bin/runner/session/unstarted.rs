@@ -1,6 +1,6 @@
 //! A run that ends before its first test starts: by a signal while tests are listed, or by an error.
 //!
-//! It writes its reports all the same. Otherwise, the files and the record of an earlier run would pass for its own.
+//! Such a run writes its reports all the same. Otherwise, the files and the record of an earlier run would pass for its own.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -262,7 +262,7 @@ impl Directory {
             match fs::metadata(self.path.join(entry.file_name())) {
                 Ok(target) if target.is_dir() => subdirectories.push((entry.file_name(), true)),
                 Ok(_) => files.push((entry.file_name(), false)),
-                // It may be a directory. If tests may be in it, following the link will fail.
+                // The link's target may be a directory. If tests may be in it, following the link will fail.
                 Err(error) if error.kind() == ErrorKind::PermissionDenied => {
                     subdirectories.push((entry.file_name(), true));
                 }

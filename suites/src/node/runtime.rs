@@ -1,6 +1,6 @@
 //! The runtime that runs Node's tests.
 //!
-//! Its host file says how it is started, what becomes of the flags of tests, and what it lacks;
+//! A runtime's host file says how it is started, what becomes of the flags of tests, and what it lacks;
 //! `conf/hosts/node-tests/node.toml` describes the keys. The rest it says about itself, to one
 //! command instead of the five of Node's runner.
 

@@ -132,7 +132,7 @@ fn unusable(
             let known = standing.and_then(|standing| revocation(standing, from));
             return because(known.as_deref().unwrap_or("revoked"));
         }
-        // Its machine may have a new key by now, and approving this one would not help.
+        // The machine of this key may have a new key by now, and approving this one would not help.
         None | Some(Err(DistrustReason::NotApproved))
             if matches!(seen.gone, Some(Why::Goodbye | Why::Silent)) =>
         {

@@ -758,7 +758,7 @@ impl StatusCore {
 
         if let Some(port) = dialled_port {
             // A peer that proved its key and then left without a message does not trust this machine.
-            // It would refuse at its other addresses too, so these are not tried.
+            // Such a peer would refuse at its other addresses too, so these are not tried.
             let bye = matches!(end, End::ByeByPeer(_) | End::RefusedByPeer { .. });
             let refused = live.is_some_and(|live| !live.mutual) && bye && !made_room(end);
             if refused {

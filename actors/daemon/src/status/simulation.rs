@@ -306,9 +306,12 @@ impl Network {
     /// Delivers the oldest message on the wire to a side.
     fn arrive(&mut self, at: usize, near: usize) {
         let [side, far] = self.sides(at, near);
-        let Some(wire) = side.wire.pop_front().filter(|_| side.open) else {
+        let Some(wire) = side.wire.pop_front() else {
             return;
         };
+        if !side.open {
+            return;
+        }
         match wire {
             Wire::Bye(reason) => end(side, End::ByeByPeer(reason)),
             Wire::Message(_) if side.allowance == Allowance::OneMessage && side.spoken => {

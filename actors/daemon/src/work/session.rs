@@ -516,7 +516,7 @@ impl Session {
             self.pace.starved();
         }
         // Every lease is entered into `out`, even one that is refused, so that it gets exactly one answer.
-        // It starts only when `Sharing` allots it a slot, and waits in `queue` until then.
+        // A lease starts only when `Sharing` allots it a slot, and waits in `queue` until then.
         for mut lease in leases {
             let number = lease.lease;
             if self.out.contains_key(&number) {

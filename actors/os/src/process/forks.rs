@@ -86,7 +86,7 @@ impl ForkServer {
             return Ok(None);
         };
         let child = Pid::from_raw(raw).ok_or(io::ErrorKind::InvalidData)?;
-        // It may have ended already.
+        // This fails if the fork has ended already.
         let _ = setpgid(Some(child), Some(child));
         self.socket.write_all(&raw.to_ne_bytes())?;
         let ended = retry_on_intr(|| {

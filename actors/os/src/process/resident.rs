@@ -137,7 +137,7 @@ impl Worker {
             file.to_str().filter(|path| !path.contains('\n'))?
         );
         let ask = || match (&engine.socket).write_all(line.as_bytes()) {
-            // It has ended already, which the loop below reports.
+            // The engine has ended already, which the loop below reports.
             Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(engine.pid()),
             written => written.map(|()| engine.pid()),
         };

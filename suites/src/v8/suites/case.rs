@@ -203,7 +203,7 @@ impl V8Test {
     /// Returns the expectation for an instance with these flags.
     pub fn expected(&self, context: &CaseContext<'_>, flags: &CommandFlags) -> Expectation {
         // V8 checks for contradictory flags once per test, and for FAIL_PHASE_ONLY tests before variants are applied.
-        // It never repeats the check for what variants recompute.
+        // V8 never repeats the check for what variants recompute.
         if context.outcomes.has(Outcomes::FAIL_PHASE_ONLY) && self.suite.has_frontmatter() {
             return context.expectation(None);
         }

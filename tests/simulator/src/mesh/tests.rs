@@ -105,7 +105,8 @@ fn neighbours_cannot_withhold_a_revocation() {
 #[test]
 fn a_hub_and_leaves_that_trust_nobody_else_can_use_each_other_at_little_cost() {
     let mut world = star(SIZE, |_, setup| {
-        (setup.policy, setup.is_new) = (NO_CHAINS, true);
+        setup.policy = NO_CHAINS;
+        setup.is_new = true;
     });
     let dials = world.dials;
     world.run(40);
@@ -119,7 +120,10 @@ fn a_hub_and_leaves_that_trust_nobody_else_can_use_each_other_at_little_cost() {
 fn a_newcomer_joins_through_one_machine() {
     let mut world = star(SIZE, |host, setup| match host {
         0 => setup.approves = (1..LAST).collect(),
-        LAST => (setup.approves, setup.is_new) = (vec![1], true),
+        LAST => {
+            setup.approves = vec![1];
+            setup.is_new = true;
+        }
         _ => {}
     });
     assert_eq!(world.usable(LAST), 0);
@@ -139,7 +143,10 @@ fn a_daemon_that_only_one_peer_trusts_stays_informed_and_one_that_trusts_nobody_
     let mut world = star(SIZE, |host, setup| {
         setup.policy.depth = if host == LAST { 3 } else { 2 };
         match host {
-            0 => (setup.approves, setup.policy) = ((1..LAST).collect(), NO_CHAINS),
+            0 => {
+                setup.approves = (1..LAST).collect();
+                setup.policy = NO_CHAINS;
+            }
             1 => setup.approves.push(LAST),
             2 => setup.approves.clear(),
             LAST => setup.approves = vec![1],

@@ -172,7 +172,7 @@ fn a_peer_that_differs_three_times_gets_no_more() {
         ["bob gets no more tests: 3 tests that failed or were skipped there did neither here"]
     );
     assert!(last.contains(&stop_order(BOB, true)));
-    // Its test runs here, and its later result does not count.
+    // Bob's test runs here, and Bob's later result does not count.
     assert_eq!(last.given(), [(HERE, 4, 2)]);
     assert_eq!(run.end(BOB, 4, Outcome::Pass), []);
     assert_eq!(run.join(BOB, 4), [stop_order(BOB, false)]);
