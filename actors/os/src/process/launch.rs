@@ -110,6 +110,33 @@ pub enum ProcessError {
 }
 
 impl ProcessError {
+    /// Adds the probable reason to an error, as far as it can be found out. `dir` is the
+    /// working directory of the program.
+    pub(super) fn from_spawn(program: &Path, dir: &Path, source: io::Error) -> Self {
+        let exists = program.exists();
+        let hint = match Errno::from_io_error(&source) {
+            Some(Errno::NOENT) if !dir.is_dir() => " (the working directory does not exist)",
+            Some(Errno::NOENT) if exists => {
+                " (the file exists, but its interpreter or loader does not)"
+            }
+            Some(Errno::NOEXEC) => {
+                " (neither a program for this machine nor a script with a `#!` line)"
+            }
+            Some(Errno::ACCESS) if has_execute_bit(program) => {
+                " (its file system may be mounted noexec)"
+            }
+            Some(Errno::ACCESS) if exists => " (not executable)",
+            Some(Errno::AGAIN) => THREAD_LIMIT,
+            Some(Errno::TOOBIG) => " (arguments and environment are too long)",
+            _ => "",
+        };
+        Self::Spawn {
+            program: program.to_owned(),
+            source,
+            hint,
+        }
+    }
+
     /// Whether another machine may be able to start a test of the tree at `root` that this one cannot. That is assumed unless
     /// the cause is something that the client has sent.
     pub fn is_machines_fault(&self, root: &Path) -> bool {
@@ -250,30 +277,9 @@ impl Launcher {
         found.ok_or_else(|| ProcessError::NotInPath(word.to_string_lossy().into_owned()))
     }
 
-    /// Adds the probable reason to an error, as far as it can be found out.
+    /// Returns the error of a program that has not started, with its probable reason.
     pub fn explain(&self, program: &Path, source: io::Error) -> ProcessError {
-        let exists = program.exists();
-        let hint = match Errno::from_io_error(&source) {
-            Some(Errno::NOENT) if !self.root.is_dir() => " (the working directory does not exist)",
-            Some(Errno::NOENT) if exists => {
-                " (the file exists, but its interpreter or loader does not)"
-            }
-            Some(Errno::NOEXEC) => {
-                " (neither a program for this machine nor a script with a `#!` line)"
-            }
-            Some(Errno::ACCESS) if has_execute_bit(program) => {
-                " (its file system may be mounted noexec)"
-            }
-            Some(Errno::ACCESS) if exists => " (not executable)",
-            Some(Errno::AGAIN) => THREAD_LIMIT,
-            Some(Errno::TOOBIG) => " (arguments and environment are too long)",
-            _ => "",
-        };
-        ProcessError::Spawn {
-            program: program.to_owned(),
-            source,
-            hint,
-        }
+        ProcessError::from_spawn(program, &self.root, source)
     }
 }
 

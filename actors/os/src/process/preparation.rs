@@ -16,6 +16,7 @@ use rustix::process::{
 };
 use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGXFSZ};
 
+use super::launch::ProcessError;
 use crate::interrupts::survive;
 use crate::linux::namespaces::isolate_network;
 
@@ -196,11 +197,8 @@ pub fn main(words: &[OsString]) -> ExitCode {
         (Err(error), _) => error.to_string(),
         (Ok(()), None) => return ExitCode::SUCCESS,
         (Ok(()), Some((program, args))) => {
-            format!(
-                "cannot start {}: {}",
-                program.display(),
-                Command::new(program).args(args).exec()
-            )
+            let error = Command::new(program).args(args).exec();
+            ProcessError::from_spawn(program.as_ref(), ".".as_ref(), error).to_string()
         }
     };
     let _ = writeln!(io::stderr(), "{REPORT}{reason}");
