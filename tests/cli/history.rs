@@ -85,7 +85,12 @@ fn the_longest_of_the_last_run_come_first() {
     let out = second.stdout();
     let said = out.lines().find(|line| line.starts_with(&start)).unwrap();
     let (_, estimate) = said.split_once("(est. ").unwrap();
-    is_about(estimate.split_once(" s)").unwrap().0, seconds[0]);
+    // The history keeps whole milliseconds. The scheduler keeps those as one of three steps for each
+    // doubling, and shows the middle of the step.
+    let millis = (seconds[0] * 1000.0).floor();
+    let step = (3.0 * millis.log2()).floor();
+    let middle = ((step + 0.5) / 3.0).exp2() / 1000.0;
+    is_about(estimate.split_once(" s)").unwrap().0, middle);
     assert_eq!(second.stderr(), "");
     // Another configuration has no durations of these tests.
     let other = run(&tree, &["--explain", "--extra-flags=--jitless"]);
