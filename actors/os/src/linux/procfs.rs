@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read};
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use rustix::io::Errno;
@@ -12,15 +13,26 @@ use crate::process::marker::{self, Mark};
 /// Looks for the run with this needle in a process's environment. A process whose environment may not be read is
 /// foreign; one that no longer has an environment is unknown.
 pub(crate) fn mark(pid: Pid, needle: &[u8]) -> Mark {
-    let mut block = Vec::new();
-    let read = File::open(format!("/proc/{pid}/environ"))
-        .and_then(|mut environ| environ.read_to_end(&mut block));
-    match read {
-        Ok(0) if has_empty_environment(pid) => Mark::Foreign,
-        Ok(_) => marker::find(&block, needle),
+    match read_environment(pid) {
+        Ok(block) if block.is_empty() && has_empty_environment(pid) => Mark::Foreign,
+        Ok(block) => marker::find(&block, needle),
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Mark::Foreign,
         Err(_) => Mark::Unknown,
     }
+}
+
+/// Reads the whole environment of a process. Returns nothing if the process executes another program
+/// or ends meanwhile.
+fn read_environment(pid: Pid) -> io::Result<Vec<u8>> {
+    let mut environ = File::open(format!("/proc/{pid}/environ"))?;
+    let mut block = Vec::new();
+    environ.read_to_end(&mut block)?;
+    // The file belongs to the program that ran when it was opened, and is empty once that is gone.
+    // Such an early end looks like the true one, so only a second look tells that a part is missing.
+    if environ.read_at(&mut [0], 0)? == 0 {
+        block.clear();
+    }
+    Ok(block)
 }
 
 /// Whether a process runs a program that was started without any variable. In the middle of an exec, the environment
