@@ -180,7 +180,7 @@ fn signals_to_the_whole_group_do_not_disarm_the_reaper() {
     let (_scripts, commands) = stubborn();
     let mut run = Run::start(&commands, 4);
     run.await_begun(4);
-    // It ends the runner, which does not catch it.
+    // This signal ends the runner, which does not catch it.
     kill_process_group(run.pid(), Signal::USR1).unwrap();
     assert_eq!(
         run.child.wait().unwrap().signal(),
@@ -299,7 +299,7 @@ fn a_panic_leaves_the_terminal_as_it_was() {
          [ \"$before\" = \"$(stty -g)\" ] && echo restored",
         commands.display()
     );
-    // It opens a terminal for the shell.
+    // `script` opens a terminal for the shell.
     let mut script = Command::new("script");
     let script = script
         .args(["-qec", &shell, "/dev/null"])

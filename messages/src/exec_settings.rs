@@ -6,7 +6,7 @@ use crate::Trial;
 
 /// The settings for executing tests that hold for a whole run.
 ///
-/// They travel whole: from the command line to the local pool, to the sandbox, and in the work packet to the pools of
+/// The settings travel whole: from the command line to the local pool, to the sandbox, and in the work packet to the pools of
 /// peers. A new setting needs a field here, a decision in [`Self::bounded_for_guest`], and the code that obeys it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExecSettings {

@@ -203,7 +203,7 @@ fn a_harness_file_that_has_become_a_link_is_not_read() {
         return;
     };
     let tree = support::test262::checkout();
-    // It does so in its probe, and only on the peer.
+    // The engine plants the link in its probe, and only on the peer.
     tree.file(
         "qjs",
         "#!/bin/sh\n[ -n \"$FIXTURE\" ] || ln -sf /dev/zero harness/assert.js\n",

@@ -234,7 +234,7 @@ const PATIENCE: Duration = Duration::from_secs(120);
 const FLAGS: [&str; 9] = [
     "--headless",
     "--remote-debugging-pipe",
-    // Its sandbox refuses to work for root.
+    // Chromium's sandbox refuses to work for root.
     "--no-sandbox",
     "--no-first-run",
     "--no-proxy-server",

@@ -210,7 +210,7 @@ fn a_run_that_runs_out_of_time_fails_and_names_what_did_not_run() {
         "{xml}"
     );
     let endless = run(&["--until-fail"]);
-    // It was 0, although two tests never finished.
+    // Regression: the exit code was 0, although two tests never finished.
     assert_eq!(
         endless.code(),
         Some(1),

@@ -436,7 +436,7 @@ fn only_unexpected_outcomes_change_a_list() {
     tree.test("d/x", "exit 0");
     tree.file("test/own/f1.sh", "exit 0");
     let mut expected = known.map(str::to_owned).to_vec();
-    // Its suite has only one variant, so that all that the line covers has run.
+    // This test's suite has only one variant, so that all that the line covers has run.
     expected[6] = "test/own/f1.sh SLOW PASS # bug 8".into();
     expected.extend(
         [

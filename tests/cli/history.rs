@@ -473,7 +473,7 @@ fn changed_outcomes_and_flaky_tests_are_listed() {
         none.all()
     );
     tree.test("a", "exit 1");
-    // It fails, and then it passes.
+    // This test fails, and then it passes.
     tree.test("b", "[ -e \"$0.ran\" ] || { : >\"$0.ran\"; exit 1; }");
     let ran = run(&tree);
     assert_eq!(ran.code(), Some(1), "{}", ran.all());

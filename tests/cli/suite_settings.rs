@@ -30,7 +30,7 @@ fn a_test_that_skips_itself_neither_passes_nor_fails() {
         SKIPS,
         &[
             ("code", "echo needs root >&2; exit 77"),
-            // It is expected to fail.
+            // This test is expected to fail.
             ("known", "exit 77"),
             ("text", "echo 'SKIP: no network'"),
             ("wrong", "echo 'SKIP: no network'; exit 1"),
@@ -204,12 +204,12 @@ fn tests_whose_setup_command_fails_are_not_run() {
         "setup = ['sh', '-c', 'echo no compiler >&2; exit 3']\n",
         &[("a", ": >ran"), ("b", ": >ran")],
     );
-    // It can be pasted into a shell.
+    // The command in the reason can be pasted into a shell.
     let reason =
         "sh -c 'echo no compiler >&2; exit 3'` failed: it ended with exit code 3\nno compiler\n";
     says(&tree.run(&["own"]), 1, &["2 tests: 2 failed", reason]);
     assert!(!tree.path("ran").exists());
-    // It has a time limit, and leaves nothing behind.
+    // The setup command has a time limit, and leaves nothing behind.
     let toml = "setup = ['sh', '-c', 'setsid sleep 1000 & sleep 1000']\nsetup-timeout = 0.3\n";
     let tree = own(toml, &[("a", "true")]);
     says(

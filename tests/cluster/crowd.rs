@@ -2,7 +2,9 @@
 
 use std::time::Instant;
 
+use flotilla_daemon::Settings;
 use flotilla_messages::{EventKind, PeerNews, PeerPart};
+use flotilla_net::link::Timing;
 use flotilla_scheduler::StopRequest;
 
 use crate::harness::{Cluster, Polls, usable};
@@ -14,7 +16,10 @@ const PEERS: usize = 16;
 #[actix_rt::test]
 async fn sixteen_peers_around_one_can_all_use_each_other() {
     let start = Instant::now();
-    let cluster = Cluster::start(PEERS).await;
+    // All daemons share one thread. With the quick heartbeats of the harness, their 120 links would
+    // keep it busy with a thousand messages a second, and no link is lost here.
+    let usual_timing = |_, settings: &mut Settings| settings.timing = Timing::default();
+    let cluster = Cluster::start_with(PEERS, usual_timing).await;
     for peer in 1..PEERS {
         cluster.befriend(0, peer).await;
     }

@@ -111,7 +111,7 @@ async fn a_second_runner_reports_that_it_waits_and_runs_tests_locally_meanwhile(
             "{:#?}",
             other.seen
         );
-        // It runs tests meanwhile.
+        // The other client runs tests meanwhile.
         assert!(other.says("PASS: mjsunit/"), "{:#?}", other.seen);
         one.kill();
         assert!(other.says(&format!("{peer} joined")), "{:#?}", other.seen);

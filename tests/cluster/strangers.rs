@@ -72,7 +72,7 @@ async fn a_stranger_that_trusts_this_machine_is_shown_and_nothing_is_written() {
     assert_eq!((shown.trusts_me, shown.chain), (vec![own], Vec::new()));
     assert!(shown.obstacle.unwrap().contains("not trusted"));
     assert_eq!(cluster.peers[0].files("trusted"), before);
-    // Its key is known now, so it can be approved by its fingerprint.
+    // The stranger's key is known now, so it can be approved by its fingerprint.
     let mut client = cluster.client(0).await;
     let question = flotilla_messages::port::local::Question::ApproveKnown { key: name(&key) };
     client.ask(question).await.unwrap();

@@ -331,7 +331,7 @@ fn a_blocked_port_is_named() {
     let hosts = new_machines(&bridge);
     let [a, b] = &hosts[..] else { unreachable!() };
     a.start_new();
-    // Its datagrams arrive, but nobody can connect to one of its ports.
+    // This machine's datagrams arrive, but nobody can connect to one of its ports.
     b.done(&[
         "start",
         "--allow-root",

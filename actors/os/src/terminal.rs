@@ -46,9 +46,9 @@ pub enum TypedKeys {
     /// Nothing: the terminal stays as it is.
     #[default]
     Left,
-    /// They are not echoed, as they would garble a display that is drawn again and again.
+    /// Keys are not echoed, as they would garble a display that is drawn again and again.
     Hidden,
-    /// They are read, and some do something. None reaches the shell.
+    /// Keys are read, and some do something. None reaches the shell.
     Read,
 }
 

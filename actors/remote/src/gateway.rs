@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use flotilla_cluster::launch::{own_platform, program_for};
-use flotilla_cluster::proxy::{Gateway, GatewayEvent, GatewayJob};
+use flotilla_cluster::proxy::{Gateway, GatewayError, GatewayEvent, GatewayJob};
 use flotilla_messages::packet::Engine;
 use flotilla_messages::port::work::{RemoteEnding, RemoteLease, RemoteNews, WorkMessage};
 use futures_util::StreamExt;
@@ -67,10 +67,8 @@ impl Gateway for RemoteGateway {
         }
     }
 
-    fn check(&self) -> Result<String, String> {
-        let server = runtime()
-            .and_then(|runtime| runtime.block_on(Server::connect(&self.0)))
-            .map_err(|error| error.to_string())?;
+    fn check(&self) -> Result<String, GatewayError> {
+        let server = runtime()?.block_on(Server::connect(&self.0))?;
         let compression = if server.compresses_streams {
             ", zstd"
         } else {

@@ -1,5 +1,6 @@
 //! `runner peers`: the executors that a command line would use, and why not.
 
+use std::fmt::Display;
 use std::io::{self, Write};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -19,8 +20,21 @@ use crate::runner::linux::network::{Network, Request};
 struct ExecutorRow {
     name: String,
     by: &'static str,
-    /// What is known of it, or why it is not used.
-    state: Result<String, String>,
+    is_used: bool,
+    /// What is known of the executor, or why it is not used.
+    details: String,
+}
+
+impl ExecutorRow {
+    /// Creates the row of an executor from what it says of itself, or from the reason why it is not used.
+    fn new(name: &str, by: &'static str, answer: Result<String, impl Display>) -> Self {
+        Self {
+            name: name.to_owned(),
+            by,
+            is_used: answer.is_ok(),
+            details: answer.unwrap_or_else(|reason| reason.to_string()),
+        }
+    }
 }
 
 /// Asks all executors at once, and prints a table. Sends no input, and runs no test. Returns the exit code.
@@ -38,45 +52,29 @@ pub fn show_peers(request: &Request<'_>) -> Result<ExitCode, AppError> {
 
 async fn show(mut network: Network, request: &Request<'_>) -> io::Result<ExitCode> {
     let jobs = match request.slots {
-        0 => Err("--local-jobs=0".into()),
+        0 => Err("--local-jobs=0"),
         slots => Ok(counted(slots, "job")),
     };
-    let mut rows = vec![ExecutorRow {
-        name: "this machine".into(),
-        by: "",
-        state: jobs,
-    }];
+    let mut rows = vec![ExecutorRow::new("this machine", "", jobs)];
     network.find(request).await;
     let asked = match network.peers.take() {
         Some(peers) => ask_all(peers).await,
         None => Vec::new(),
     };
-    let is_lacking = asked.iter().any(|row| row.state.is_err())
+    let is_lacking = asked.iter().any(|row| !row.is_used)
         || network.why_not.as_ref().is_some_and(|why| !why.is_expected);
     rows.extend(asked);
     for PeerNews { peer, part } in std::mem::take(&mut network.unusable) {
         if let PeerPart::Idle { reason } | PeerPart::Out { reason } = part {
-            rows.push(ExecutorRow {
-                name: peer,
-                by: "peerd",
-                state: Err(reason),
-            });
+            rows.push(ExecutorRow::new(&peer, "peerd", Err(reason)));
         }
     }
     if let Some(why) = &network.why_not {
-        rows.push(ExecutorRow {
-            name: "other machines".into(),
-            by: "",
-            state: Err(why.to_string()),
-        });
+        rows.push(ExecutorRow::new("other machines", "", Err(why)));
     } else if let Some(why) = &network.why_no_daemons
         && !why.is_expected
     {
-        rows.push(ExecutorRow {
-            name: "paired machines".into(),
-            by: "peerd",
-            state: Err(why.to_string()),
-        });
+        rows.push(ExecutorRow::new("paired machines", "peerd", Err(why)));
     }
     network.close(None).await;
     io::stdout()
@@ -120,7 +118,7 @@ async fn ask(target: Target, peers: Rc<PeersOptions>, launchers: Rc<Launchers>) 
         reach,
         key,
     } = target;
-    let (by, state) = match reach {
+    match reach {
         Reach::Port(address) => {
             let keys = key.map_or_else(|| peers.trusted.clone(), |key| vec![key]);
             let later = |text: String| match peers.after.map(|after| after.as_secs()) {
@@ -129,10 +127,7 @@ async fn ask(target: Target, peers: Rc<PeersOptions>, launchers: Rc<Launchers>) 
                 Some(seconds) => format!("{text}; joins after {seconds} s (--network-min-seconds)"),
             };
             let checked = check_port(address, &peers.identity, keys).await;
-            (
-                "peerd",
-                checked.map(later).map_err(|error| error.to_string()),
-            )
+            ExecutorRow::new(&name, "peerd", checked.map(later))
         }
         Reach::Worker(start) => {
             let by = match start {
@@ -148,21 +143,16 @@ async fn ask(target: Target, peers: Rc<PeersOptions>, launchers: Rc<Launchers>) 
             {
                 name = format!("{name} to {}", slurm.pilots);
             }
-            let checked = launchers.check(&start).await;
-            (by, checked.map_err(|error| error.to_string()))
+            ExecutorRow::new(&name, by, launchers.check(&start).await)
         }
         Reach::Gateway => {
             let gateway = peers.gateway.as_ref().map(Arc::clone);
             let check = move || gateway.ok_or("there is no gateway")?.check();
-            (
-                "remote",
-                actix_rt::task::spawn_blocking(check)
-                    .await
-                    .unwrap_or_else(|error| Err(error.to_string())),
-            )
+            let checked = actix_rt::task::spawn_blocking(check).await;
+            let checked = checked.unwrap_or_else(|panic| Err(panic.into()));
+            ExecutorRow::new(&name, "remote", checked)
         }
-    };
-    ExecutorRow { name, by, state }
+    }
 }
 
 fn table(rows: &[ExecutorRow]) -> String {
@@ -177,9 +167,9 @@ fn table(rows: &[ExecutorRow]) -> String {
             " ".repeat(width.saturating_sub(name.width()))
         )
     };
-    let lines = rows.iter().map(|row| match &row.state {
-        Ok(text) => line(&row.name, row.by, "yes", text),
-        Err(reason) => line(&row.name, row.by, "no", reason),
+    let lines = rows.iter().map(|row| {
+        let used = if row.is_used { "yes" } else { "no" };
+        line(&row.name, row.by, used, &row.details)
     });
     [line("EXECUTOR", "BY", "USED", "DETAILS")]
         .into_iter()

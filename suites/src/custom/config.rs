@@ -634,7 +634,7 @@ mod tests {
                 "[judge]\nskip-exit-code = 300",
                 "suite.toml:4:18: expected an exit code from 0 to 255",
             ),
-            // It skipped every test that passed.
+            // An empty pattern would skip every test that passes.
             (
                 "[judge]\nskip-stdout = ''",
                 "suite.toml:4:15: this pattern matches any text, even none",

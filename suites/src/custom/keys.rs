@@ -208,7 +208,7 @@ pub enum RawStream {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum RawLeak {
-    /// They are reported.
+    /// Processes that a test leaves behind are reported.
     #[default]
     Report,
     /// The test fails as well.

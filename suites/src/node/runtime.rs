@@ -62,12 +62,12 @@ pub struct Runtime {
 #[serde(deny_unknown_fields)]
 struct FlagRule {
     names: Vec<String>,
-    /// They are left out.
+    /// The flags are left out.
     #[serde(default)]
     drop: bool,
-    /// They become one argument: this text, then the flags with commas between them.
+    /// The flags become one argument: this text, then the flags with commas between them.
     joined: Option<String>,
-    /// They are appended to this variable.
+    /// The flags are appended to this variable.
     variable: Option<String>,
 }
 

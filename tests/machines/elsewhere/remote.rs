@@ -40,7 +40,7 @@ fn a_server_that_is_killed_gives_no_verdict() {
         site.run("pkill -KILL -f 'bgd server'");
         run
     };
-    // It comes back.
+    // The server comes back.
     let run = start(&mut site, &THERE);
     site.run("start_server");
     says(&run.end(), 0, &[ALL_PASSED]);

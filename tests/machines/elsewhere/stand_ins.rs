@@ -398,7 +398,7 @@ fn a_program_or_a_directory_of_another_user_is_not_used() {
     for run in PLACINGS {
         let desk = with_slurm();
         says(&run(&desk), 0, &["1 passed"]);
-        // Its owner could change it between the check of its content and its start.
+        // The directory's owner could change the program between the check of its content and its start.
         lchown(desk.only_file("place/bin"), Some(OTHER), None).unwrap();
         says(&run(&desk), 0, &["1 passed"]);
         assert_eq!(desk.only_file("place/bin").metadata().unwrap().uid(), 0);

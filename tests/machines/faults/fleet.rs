@@ -180,7 +180,7 @@ pub fn kill_job_processes(peer: &Host) {
         };
         if has("status", parent.as_str()) && has("cmdline", "--job-process") {
             let pid = Pid::from_raw(process.file_name().to_str().unwrap().parse().unwrap());
-            // It may have ended by now.
+            // The job process may have ended by now.
             let _ = kill_process(pid.unwrap(), Signal::KILL);
         }
     }

@@ -150,13 +150,13 @@ pub fn inside(namespace: &str, command: &Command) -> Command {
 
 /// A machine in a namespace, on the default ports.
 pub struct Host {
-    /// Its home and its daemon.
+    /// The machine's home and its daemon.
     pub machine: Machine,
     /// The name that it announces.
     pub name: String,
-    /// Its network namespace.
+    /// The machine's network namespace.
     pub namespace: String,
-    /// Its IPv4 address.
+    /// The machine's IPv4 address.
     pub address: String,
 }
 

@@ -8,6 +8,9 @@ use flotilla_messages::port::work::WorkMessage;
 use flotilla_store::inputs::Tree;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
 
+/// Why a gateway's service cannot run tests. Each gateway has errors of its own.
+pub type GatewayError = Box<dyn std::error::Error + Send + Sync>;
+
 /// Plays the peer's part of the Work protocol, over channels. It reads the inputs itself, so it never sends `Want`.
 pub trait Gateway: Debug + Send + Sync {
     /// Serves a job in the background, until its orders end. It drops the events when it has cleaned up.
@@ -17,7 +20,7 @@ pub trait Gateway: Debug + Send + Sync {
     ///
     /// # Errors
     /// Why it cannot.
-    fn check(&self) -> Result<String, String>;
+    fn check(&self) -> Result<String, GatewayError>;
 }
 
 /// One job of a gateway.

@@ -48,5 +48,5 @@ pub(crate) use cases::CaseMaker;
 pub use core::{Effect, Excuse, Input, Made, PeerLimits, ProxyCore, ProxyEnd};
 pub(crate) use dial::PortDialler;
 pub use dial::{CheckError, check_port};
-pub use gateway::{Gateway, GatewayEvent, GatewayJob};
+pub use gateway::{Gateway, GatewayError, GatewayEvent, GatewayJob};
 pub use target::{PeerNames, Reach, Target, shown_address};

@@ -667,7 +667,7 @@ impl StatusCore {
             key,
             hosts: [host.min(other), host.max(other)],
         })));
-        // They may not hear each other.
+        // The two machines with one key may not hear each other.
         self.send(link, StatusMessage::Twin(other), effects);
         self.send(*other_link, StatusMessage::Twin(host), effects);
     }

@@ -163,7 +163,7 @@ enum SessionEvent {
     Demand(LinkId, Demand),
     /// The conversation on this link is over, and the job's processes are being killed.
     Ending(LinkId),
-    /// They are gone. The workspace is still being cleaned.
+    /// The job's processes are gone. The workspace is still being cleaned.
     Vacated(LinkId),
     /// The session has ended. Nothing follows.
     Ended {

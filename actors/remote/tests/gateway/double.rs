@@ -35,7 +35,7 @@ pub enum Fault {
     Short(u32),
     /// All blobs are evicted before it.
     Evicted,
-    /// It ends with this status.
+    /// The action ends with this status.
     Status(Code),
 }
 

@@ -23,11 +23,11 @@ const BOB: ExecutorId = ExecutorId(1);
 /// How a peer treats its leases.
 #[derive(Clone, Copy)]
 enum Manner {
-    /// It starts the first one and then falls silent.
+    /// The peer starts the first one and then falls silent.
     Silent,
     /// All its tests fail.
     Failing,
-    /// It cannot run any test.
+    /// The peer cannot run any test.
     Unable,
 }
 

@@ -294,7 +294,7 @@ fn skipped_tests_are_listed_once_whatever_the_number_of_variants() {
     let root = root();
     let open = |mode| tree(root.path(), mode);
     let products = Products::new(vec![open("release"), open("debug")], Repeats::Once).unwrap();
-    // They are found with the entries.
+    // Skipped tests are found with the entries.
     assert_eq!(
         (
             products.skipped(),

@@ -73,9 +73,9 @@ impl Mode {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lie {
     Reports(Outcome),
-    /// It ignores withdrawals, answers twice, answers leases that it never had, and asks for huge credit.
+    /// The peer ignores withdrawals, answers twice, answers leases that it never had, and asks for huge credit.
     Babbles,
-    /// It keeps its links alive, and its results to itself.
+    /// The peer keeps its links alive, and its results to itself.
     Hoards,
 }
 

@@ -449,7 +449,7 @@ impl World {
             Step::Credit { executor, credit } => {
                 if let Some(executor) = self.pick_executor(executor) {
                     let entry = self.executors.get_mut(&executor).unwrap();
-                    // It keeps the leases that it already has.
+                    // The executor keeps the leases that it already has.
                     entry.credit = credit.max(entry.has.len());
                     self.handle(event(executor, ExecutorEventKind::Ready { credit }));
                 }
