@@ -25,8 +25,6 @@ use super::options::{RunError, RunOptions};
 use super::stop::StopSource;
 use super::terminal::{LOOK, Looked, RunTerminal};
 
-/// Maximum time that the first tests wait for their known durations, which the history thread is reading.
-const HISTORY: Duration = Duration::from_millis(20);
 /// Maximum time for tests to end after the first request to stop. This is well beyond the time that SIGTERM followed by
 /// SIGKILL takes, because a thread may hang in the kernel, reading from a server that is gone.
 const STOPPED: Duration = Duration::from_secs(15);
@@ -191,7 +189,7 @@ fn start_parts(
 /// Starts the aggregator and the scheduler, which reports to it, and begins to list the tests.
 fn start_actors(
     options: &mut RunOptions,
-    mut cases: Arc<dyn Cases>,
+    cases: Arc<dyn Cases>,
     reporters: Vec<Box<dyn Reporter>>,
     events: &UnboundedSender<RunEvent>,
 ) -> Result<(Addr<Scheduler>, Addr<ResultAggregator>), RunError> {
@@ -219,7 +217,6 @@ fn start_actors(
     if let Some(known) = options.history.clone()
         && !options.unsorted
     {
-        cases = known.longest_first(cases, HISTORY);
         scheduling.expected_duration = Box::new(move |key| known.expected(key));
     }
     let watch = DeathWatch::new("aggregator", events.clone());

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use flotilla_execution::pool::Permits;
 use flotilla_execution::sandbox::Sandbox;
-use flotilla_history::DurationEstimates;
+use flotilla_history::KnownResults;
 use flotilla_messages::{ExecSettings, Omission, OutputViewer, PeerNews, RunHeader};
 use flotilla_os::ReadRoot;
 use flotilla_os::terminal::TypedKeys;
@@ -54,7 +54,7 @@ pub struct RunOptions {
     /// True if tests start in the order in which they are found, rather than the longest first.
     pub unsorted: bool,
     /// The known durations of the tests.
-    pub history: Option<DurationEstimates>,
+    pub history: Option<KnownResults>,
     /// The command that starts the [reaper](flotilla_os::process::reaper); the run's id is appended. Without one, the tests
     /// outlive this process if it gets SIGKILL.
     pub reaper: Option<Vec<OsString>>,

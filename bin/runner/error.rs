@@ -17,9 +17,11 @@ use crate::runner::cli::node::NodeError;
 use crate::runner::cli::selection::TestListError;
 use crate::runner::commands;
 use crate::runner::linux::{ExecutorsError, NoPeers, SandboxError};
+use crate::runner::session::baseline::BaselineError;
 use crate::runner::session::debugger::DebuggerError;
 use crate::runner::session::run::TooFewDescriptors;
 use crate::runner::tree::ForeignTree;
+use crate::runner::tree::change::ChangeError;
 
 /// An error that ends the command before any test runs, or that breaks its run off.
 #[derive(Debug, thiserror::Error)]
@@ -52,7 +54,7 @@ pub enum AppError {
     Products(#[from] ProductsError),
     #[error(transparent)]
     Special(#[from] SpecialError),
-    #[error("--shuffle and --no-sorting cannot be used together")]
+    #[error("--shuffle cannot be used with --order or --no-sorting")]
     TwoOrders,
     #[error("'{0}' is a subcommand and must come first: runner {0} ...")]
     LateSubcommand(String),
@@ -111,6 +113,10 @@ pub enum AppError {
     Run(#[from] RunError),
     #[error(transparent)]
     Debugger(#[from] DebuggerError),
+    #[error(transparent)]
+    Baseline(#[from] BaselineError),
+    #[error(transparent)]
+    Change(#[from] ChangeError),
     #[error("cannot write the list: {0}")]
     List(#[source] io::Error),
     #[error(

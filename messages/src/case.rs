@@ -127,6 +127,10 @@ pub struct TestCase {
     pub term_grace: Option<Duration>,
     /// How the output is judged.
     pub judge: Judge,
+    /// Regular expressions of the suite or the host that find the reason of a failure in the output, as those of
+    /// conf/reasons.toml do. They are tried before those.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reason_patterns: Vec<String>,
     /// The file the judge compares with, read by the executor.
     pub expected_file: Option<Arg>,
     /// What the status files expect.
@@ -160,6 +164,9 @@ pub struct TestCase {
     pub variant_flags: Vec<String>,
     /// The seed passed as `--random-seed`, if the suite passes one.
     pub random_seed: Option<i64>,
+    /// The number of attempts before the one for which this case was made.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub earlier_attempts: u32,
 }
 
 impl TestCase {
@@ -191,6 +198,8 @@ impl TestCase {
             relative_paths: false,
             variant_flags: Vec::new(),
             random_seed: None,
+            reason_patterns: Vec::new(),
+            earlier_attempts: 0,
         }
     }
 
@@ -237,6 +246,29 @@ impl TestCase {
             .as_deref()
             .into_iter()
             .chain(self.warm.iter().map(|warm| &warm.recipe))
+    }
+
+    /// The test's own file, relative to the root. Other files in its command, such as a harness, have other names.
+    pub fn source_file(&self) -> Option<&str> {
+        if let Some(file) = self.recipe.as_ref().and_then(|recipe| recipe.test_file()) {
+            return Some(file);
+        }
+        let stem = |path: &str| Path::new(path).with_extension("");
+        let mut paths = self.args.iter().rev().filter_map(path_of);
+        let own = paths.find(|path| stem(path).ends_with(stem(&self.name.name)))?;
+        Some(own)
+    }
+
+    /// The variables that tell a test's process, and wrappers around it, which attempt it is.
+    pub fn identifying_env(&self, slot: usize) -> [(String, String); 3] {
+        [
+            ("FLOTILLA_TEST".into(), self.name.to_string()),
+            (
+                "FLOTILLA_ATTEMPT".into(),
+                self.earlier_attempts.saturating_add(1).to_string(),
+            ),
+            ("FLOTILLA_SLOT".into(), slot.to_string()),
+        ]
     }
 
     /// Whether other tests may wait for the end of this one.
@@ -683,5 +715,22 @@ mod tests {
         ] {
             assert_eq!(warm_answer(other.as_bytes(), 7), None, "{other}");
         }
+    }
+
+    #[test]
+    fn the_test_is_known_among_other_files() {
+        let path = |path: &str| Arg::Path(path.into());
+        let args = vec![
+            path("test/s/harness.js"),
+            path("test/s/d/a.js"),
+            Arg::Text("x".into()),
+        ];
+        let mut case = TestCase {
+            args,
+            ..TestCase::for_tests("d/a")
+        };
+        assert_eq!(case.source_file(), Some("test/s/d/a.js"));
+        case.args.remove(1);
+        assert_eq!(case.source_file(), None);
     }
 }

@@ -7,8 +7,11 @@ use std::time::{Duration, SystemTime};
 use serde::{Deserialize, Serialize};
 
 use crate::case::{CaseId, TestCase};
+use crate::diagnosis::Comparison;
+use crate::listing::Priority;
 use crate::name::TestName;
 use crate::outcome::{Outcome, Output, Verdict, Warmth};
+use crate::reason::Reason;
 use crate::run::{Asked, RunEnd, RunHeader, RunStats, RunStatus, RunningTest, StopReason};
 
 /// An event of a run, with its time and the counts so far. The aggregator alone computes times, counts and the
@@ -193,6 +196,16 @@ impl TestReport {
         }
     }
 
+    /// The [explanation](Self::why), with its place apart.
+    pub fn reason(&self) -> Option<Reason> {
+        self.why.as_deref().map(Reason::parse)
+    }
+
+    /// How the test does on the baseline, if it ran there.
+    pub fn comparison(&self) -> Option<Comparison> {
+        self.output.as_ref()?.comparison()
+    }
+
     /// Whether the outcome was unexpected at first and expected in a rerun of the same run.
     pub fn flaky(&self) -> bool {
         self.as_expected && !self.earlier.is_empty()
@@ -323,6 +336,8 @@ pub enum Why {
         /// The test's estimated duration, if there is one.
         expected: Option<Duration>,
     },
+    /// The test starts before the others, for this reason.
+    Early(Priority),
     /// The test is HEAVY, and such tests start first since only a few may run at once.
     Heavy,
     /// The test is in a group, of which one test runs at a time, and others wait for it.
@@ -377,6 +392,7 @@ impl Why {
         match self {
             Self::Next { .. } => "next",
             Self::Share { .. } => "share",
+            Self::Early(priority) => priority.word(),
             Self::Heavy => "heavy",
             Self::Group => "group",
             Self::Serial => "serial",
@@ -433,6 +449,7 @@ impl fmt::Display for Why {
                     Expected(*expected)
                 )
             }
+            Self::Early(priority) => write!(f, "early, because {priority}"),
             Self::Heavy => f.write_str("next heavy test"),
             Self::Group => f.write_str("next test of its group"),
             Self::Serial => f.write_str("next serial test"),

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::Trial;
+use crate::{Baseline, Trial};
 
 /// The settings for executing tests that hold for a whole run.
 ///
@@ -23,6 +23,11 @@ pub struct ExecSettings {
     /// The trials of engines that may be unable to run any test. On each machine, an engine must pass its trial before
     /// its verdicts count.
     pub trials: Vec<Trial>,
+    /// The number of crashes and hangs on each machine whose stacks are collected.
+    #[serde(default)]
+    pub stacks: u32,
+    /// The earlier build on which unexpected failures run too.
+    pub baseline: Option<Baseline>,
 }
 
 impl ExecSettings {
@@ -43,6 +48,9 @@ impl ExecSettings {
             writes_expected: false,
             max_heavy: self.max_heavy,
             trials: self.trials.clone(),
+            stacks: self.stacks,
+            // The baseline is on the client's machine, where the failures of peers run again.
+            baseline: None,
         }
     }
 }
@@ -56,6 +64,8 @@ impl Default for ExecSettings {
             writes_expected: false,
             max_heavy: 1,
             trials: Vec::new(),
+            stacks: 0,
+            baseline: None,
         }
     }
 }

@@ -24,6 +24,7 @@ pub mod amount;
 pub mod case;
 pub mod confinement;
 pub mod datagram;
+pub mod diagnosis;
 pub mod event;
 mod exec_settings;
 pub mod file_times;
@@ -42,6 +43,7 @@ pub mod packet;
 pub mod pairing;
 pub mod port;
 pub mod progress;
+mod reason;
 pub mod recipe;
 pub mod run;
 pub mod shell_words;
@@ -57,6 +59,7 @@ pub use case::{
 };
 pub use confinement::Extent;
 pub use datagram::{Datagram, DatagramError, DatagramKind, Presence};
+pub use diagnosis::{Baseline, Comparison, Diagnosis, SourceExcerpt, Stacks};
 pub use event::{
     ChangedInputs, Event, EventKind, OutputViewer, PeerNews, PeerPart, Place, Placement, PrintedTo,
     Reporter, Shortcut, TestReport, Times, Why,
@@ -69,13 +72,14 @@ pub use judge::{
     Phase, SkipRule, Stream, TemplateRules, Uncaught,
 };
 pub use listing::{
-    Cases, Entry, ListCommand, ListOutput, ListRunner, Skip, SkippedTest, StartError, TestGroup,
-    Unrunnable,
+    Cases, Entry, ListCommand, ListOutput, ListRunner, Priority, Skip, SkippedTest, StartError,
+    TestGroup, Unrunnable,
 };
 pub use name::TestName;
 pub use outcome::{Captured, Exit, LeftBehind, Memory, Outcome, Output, Verdict, Warmth};
 pub use pairing::{Label, MachineName};
 pub use progress::{Moment, Progress};
+pub use reason::{Reason, SourceLine};
 pub use recipe::{Part, Recipe, RecipeError};
 pub use run::{
     Asked, BuildHeader, Conclusion, Counts, ExitCode, FlakyTest, Forecast, InfraError, Omission,
@@ -84,3 +88,8 @@ pub use run::{
 };
 pub use ssh_host::SshHost;
 pub use untrusted::{untrusted_lines, untrusted_text, with_bytes_shown};
+
+/// Tells serde that a field need not be sent.
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}

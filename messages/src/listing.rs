@@ -68,6 +68,58 @@ pub struct Entry {
     /// Identifies the test across runs, to look up its earlier durations and outcomes:
     /// [`history_key`](crate::history_key) of [`TestCase::id`].
     pub history_key: u64,
+    /// Set if the test starts before those without a priority. Such tests start in the order of their entries.
+    pub priority: Option<Priority>,
+}
+
+/// Why a test starts before the others (`--order likely`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Priority {
+    /// The test failed or was flaky when it last ran.
+    Failed,
+    /// The history has results of most other tests, but none of this one.
+    New,
+    /// The test's file is part of the change, or was written after its last run.
+    Edited,
+    /// The test's name or text shares rare words with the change.
+    Related,
+    /// The test is so long that the run would end later if it waited for the likely failures.
+    Long,
+}
+
+impl Priority {
+    /// All priorities.
+    pub const ALL: [Self; 5] = [
+        Self::Failed,
+        Self::New,
+        Self::Edited,
+        Self::Related,
+        Self::Long,
+    ];
+
+    /// Returns the word of the event log.
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Failed => "failed_before",
+            Self::New => "new",
+            Self::Edited => "edited",
+            Self::Related => "related",
+            Self::Long => "long",
+        }
+    }
+}
+
+/// Reads well after "early, because ".
+impl fmt::Display for Priority {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Failed => "it failed when it last ran",
+            Self::New => "it is new",
+            Self::Edited => "it was edited",
+            Self::Related => "it shares rare words with the change",
+            Self::Long => "it is long enough to decide when the run ends",
+        })
+    }
 }
 
 /// A group of tests that never run at the same time, by the hash of its name. Two names with the same hash only keep

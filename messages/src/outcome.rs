@@ -6,8 +6,15 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
+use crate::diagnosis::{Comparison, Diagnosis, Stacks};
+
 /// SIGABRT's number: V8 counts an abort as an ordinary failure, not as a crash.
 const SIGABRT: i32 = 6;
+
+/// The names of the signals from 1 on, as Linux numbers them on x86 and ARM (signal(7)).
+const SIGNAL_NAMES: &str = "SIGHUP SIGINT SIGQUIT SIGILL SIGTRAP SIGABRT SIGBUS SIGFPE SIGKILL \
+    SIGUSR1 SIGSEGV SIGUSR2 SIGPIPE SIGALRM SIGTERM SIGSTKFLT SIGCHLD SIGCONT SIGSTOP SIGTSTP \
+    SIGTTIN SIGTTOU SIGURG SIGXCPU SIGXFSZ SIGVTALRM SIGPROF SIGWINCH SIGIO SIGPWR SIGSYS";
 
 /// The result of a test run: one of the four of V8's runners (`statusfile`), or SKIP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -126,6 +133,16 @@ impl Exit {
         }
     }
 
+    /// The name of the signal that ended the process, such as `SIGSEGV`; `None` for an exit code and for real-time
+    /// signals.
+    pub fn signal_name(self) -> Option<&'static str> {
+        let Self::Signal(signal) = self else {
+            return None;
+        };
+        let index = usize::try_from(signal).ok()?.checked_sub(1)?;
+        SIGNAL_NAMES.split(' ').nth(index)
+    }
+
     /// Whether it exited with code 0.
     pub fn success(self) -> bool {
         self == Self::Code(0)
@@ -136,7 +153,10 @@ impl fmt::Display for Exit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Code(code) => write!(f, "exit code {code}"),
-            Self::Signal(signal) => write!(f, "signal {signal}"),
+            Self::Signal(signal) => match self.signal_name() {
+                Some(name) => write!(f, "signal {signal} ({name})"),
+                None => write!(f, "signal {signal}"),
+            },
         }
     }
 }
@@ -151,16 +171,8 @@ pub struct Captured {
     pub total: u64,
     /// Number of bytes at the end of `bytes` that the process wrote last, after the cut. 0 if nothing was cut, or if
     /// only the beginning was kept.
-    #[serde(default, skip_serializing_if = "is_zero")]
+    #[serde(default, skip_serializing_if = "crate::is_default")]
     pub tail: usize,
-}
-
-#[expect(
-    clippy::trivially_copy_pass_by_ref,
-    reason = "serde passes a reference"
-)]
-fn is_zero(number: &usize) -> bool {
-    *number == 0
 }
 
 impl Captured {
@@ -281,6 +293,9 @@ pub struct Output {
     /// Set if the test has passed in a warm engine, unless a check agreed with that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warmth: Option<Warmth>,
+    /// What was found out afterwards, if the process failed unexpectedly.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub diagnosis: Option<Box<Diagnosis>>,
 }
 
 /// How a warm engine was involved in an output.
@@ -331,6 +346,21 @@ impl Memory {
 }
 
 impl Output {
+    /// The diagnosis, for adding to it.
+    pub fn diagnosis_mut(&mut self) -> &mut Diagnosis {
+        self.diagnosis.get_or_insert_default()
+    }
+
+    /// Where the process crashed or hung, if that was looked into.
+    pub fn stacks(&self) -> Option<&Stacks> {
+        self.diagnosis.as_ref()?.stacks.as_ref()
+    }
+
+    /// How the test does on the baseline, if it ran there.
+    pub fn comparison(&self) -> Option<Comparison> {
+        self.diagnosis.as_ref()?.baseline
+    }
+
     /// The processes that the test left behind, as text: `sleep (pid 4711), sh (pid 4712)`. `None` if there were none.
     pub fn leftovers(&self) -> Option<String> {
         let names: Vec<String> = self.left_behind.iter().map(ToString::to_string).collect();

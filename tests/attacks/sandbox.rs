@@ -129,6 +129,11 @@ fn keys_reach_the_sandbox_and_it_ends_with_the_runner() {
 /// Regression: a test replaced the directory of a report by a link to the home, and the report became `.bashrc`.
 #[test]
 fn a_test_cannot_redirect_a_report() {
+    cannot_redirect("--junitout");
+    cannot_redirect("--html");
+}
+
+fn cannot_redirect(option: &str) {
     let home = tempfile::tempdir().unwrap();
     let tree = Fixture::with(&[(
         "a",
@@ -140,7 +145,7 @@ fn a_test_cannot_redirect_a_report() {
             return;
         };
         let ran = Ran(runner
-            .arg("--junitout")
+            .arg(option)
             .arg(tree.root().join("reports/.bashrc"))
             .output()
             .unwrap());

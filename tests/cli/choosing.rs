@@ -529,7 +529,7 @@ fn a_random_order_is_repeated_by_its_seed() {
     says(
         &two,
         2,
-        &["--shuffle and --no-sorting cannot be used together"],
+        &["--shuffle cannot be used with --order or --no-sorting"],
     );
     // Fails the second time.
     tree.test("t10", "[ ! -e \"$0.ran\" ] && touch \"$0.ran\"");

@@ -108,17 +108,21 @@ fn many_failures_are_grouped_and_shown_in_part_on_a_terminal() {
     for n in 0..45 {
         tree.test(
             &format!("{}/{n}", if n < 40 { "many" } else { "few" }),
-            "echo some output; exit 1",
+            &format!("echo some output; exit {}", if n < 40 { 1 } else { 2 }),
         );
     }
-    let run = tree.command(&["--no-network", "--exit-after-n-failures=0"]);
+    let run = tree.command(&[
+        "--no-network",
+        "--exit-after-n-failures=0",
+        "--order=listed",
+    ]);
     let mut terminal = Terminal::new(100);
     let mut child = terminal.start(&[], "exec \"$@\"", &run);
     assert_eq!(terminal.wait(&mut child), Some(1));
     let text = terminal.text().replace('\r', "");
     assert_eq!(text.matches("some output").count(), 30, "{text}");
     assert_eq!(
-        text.matches("Further failures are only listed at the end")
+        text.matches("some failures are only counted at the end")
             .count(),
         1,
         "{text}"
@@ -134,7 +138,7 @@ fn many_failures_are_grouped_and_shown_in_part_on_a_terminal() {
     let pasted = |command: String| Ran(tree.shell(&command));
     let listed = pasted(command(&text, "List the 45 failures"));
     assert_eq!(listed.stdout().lines().count(), 45, "{}", listed.all());
-    let again = pasted(command(&text, "Rerun the 45 failures"));
+    let again = pasted(command(&text, "Rerun the 45 failures") + " --show-output=failed");
     assert!(
         again.stdout().contains("45 tests: 45 failed"),
         "{}",
@@ -143,7 +147,7 @@ fn many_failures_are_grouped_and_shown_in_part_on_a_terminal() {
     assert_eq!(
         again.stdout().matches("some output").count(),
         45,
-        "a file has all: {}",
+        "--show-output has all: {}",
         again.all()
     );
 }

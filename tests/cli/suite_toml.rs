@@ -350,7 +350,7 @@ fn test262s_frontmatter_says_which_error_must_end_a_test() {
         1,
         &[
             "4 tests: 2 passed, 2 failed",
-            "own/wrong (default): FAIL: the output does not mention SyntaxError",
+            "own/wrong (default): FAIL: test/own/wrong.js:6: the output does not mention SyntaxError",
             "own/none",
         ],
     );
@@ -480,7 +480,7 @@ fn a_listing_that_fails_or_is_empty_is_an_error() {
     says(
         &tree.run(&["own"]),
         5,
-        &["it ended with signal 11\n    stdout: A.\n    stderr: oops"],
+        &["it ended with signal 11 (SIGSEGV)\n    stdout: A.\n    stderr: oops"],
     );
     let tree = own("kind = 'gtest'\nprogram = '{suite}/none'\n");
     says(&tree.run(&["own"]), 5, &["No such file"]);

@@ -670,8 +670,7 @@ fn a_host_file_is_all_that_another_shell_takes() {
         ran.all()
     );
     assert!(
-        ran.stdout()
-            .contains("uncaught TypeError: no (ended with exit code 3)"),
+        ran.stdout().contains("uncaught TypeError: no\n"),
         "{}",
         ran.all()
     );

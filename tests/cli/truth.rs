@@ -116,7 +116,7 @@ fn a_missing_expected_file_hides_no_crash() {
         &tree.run(&["s/aborts"]),
         1,
         &[
-            "ended with signal 6; cannot read the expected output",
+            "ended with signal 6 (SIGABRT); cannot read the expected output",
             "the stack",
         ],
     );

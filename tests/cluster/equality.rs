@@ -56,7 +56,7 @@ async fn told(root: &Path, home: PathBuf, args: Vec<OsString>) -> (Told, BTreeMa
     command
         .arg("--root")
         .arg(root)
-        .arg("--no-config")
+        .args(["--no-config", "--stacks=0"])
         .args(args);
     command
         .arg("--junitout")

@@ -13,7 +13,7 @@ use flotilla_cluster::peers::PeersOptions;
 use flotilla_cluster::proxy::{Reach, Target};
 use flotilla_messages::packet::{Engine, Native};
 use flotilla_messages::{
-    Counts, Event, EventKind, ExecSettings, Reporter, RunEnd, Summary, TestReport,
+    Counts, Event, EventKind, ExecSettings, Reporter, RunEnd, Summary, TestCase, TestReport,
 };
 use flotilla_net::link::Timing;
 use flotilla_net::trust::identity::Ports;
@@ -219,11 +219,16 @@ impl Ran {
                     kept.then(|| (output.stdout.clone(), output.stderr.clone())),
                 )
             });
+            // A confirmation is a further attempt.
+            let case = report.case.clone().map(|case| TestCase {
+                earlier_attempts: 0,
+                ..case
+            });
             let told = (
                 report.outcome,
                 report.as_expected,
                 &report.why,
-                &report.case,
+                case,
                 output,
             );
             (report.name.to_string(), format!("{told:?}"))

@@ -12,8 +12,8 @@ pub use flotilla_messages::LeaseId;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding};
 use flotilla_messages::untrusted::{LONG, untrusted_lines};
 use flotilla_messages::{
-    Captured, CaseId, Cases, ChangedInputs, Exit, Judgement, Outcome, Output, TestCase, TestName,
-    Unrunnable,
+    Captured, CaseId, Cases, ChangedInputs, Comparison, Exit, Judgement, Outcome, Output, TestCase,
+    TestName, Unrunnable,
 };
 
 use crate::pool::panic_text;
@@ -44,7 +44,10 @@ impl Lease {
     /// The test cannot run, or making its case has panicked.
     pub fn make_case(&self, cases: &dyn Cases) -> Result<Box<TestCase>, Box<Failed>> {
         match catch_unwind(AssertUnwindSafe(|| cases.case(self.test))) {
-            Ok(Ok(case)) => Ok(Box::new(case)),
+            Ok(Ok(case)) => Ok(Box::new(TestCase {
+                earlier_attempts: self.attempt.saturating_sub(1),
+                ..case
+            })),
             Ok(Err(unrunnable)) => Err(Box::new(Failed::unrunnable(*unrunnable))),
             Err(panic) => {
                 let reason = format!("internal error: {}", panic_text(&*panic));
@@ -315,8 +318,12 @@ pub struct Failed {
 }
 
 impl Judged {
-    /// Joins a case with its run.
-    pub fn new(case: TestCase, run: JudgedRun) -> Self {
+    /// Joins a case with its run. An outcome that the baseline excuses becomes an expected one.
+    pub fn new(mut case: TestCase, run: JudgedRun) -> Self {
+        if run.output.comparison() == Some(Comparison::Excused) {
+            case.expectation.outcomes.push(run.judgement.outcome);
+            case.expectation.reason = Some("the baseline fails too (--baseline-ok)".into());
+        }
         Self {
             case,
             run,

@@ -1,5 +1,6 @@
 //! The history file of a build: the outcomes and durations of each test, by configuration.
 
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -9,6 +10,7 @@ use rusqlite::{Connection, OptionalExtension, Row, params};
 
 use crate::database::{self, Database, DatabaseError, Schema};
 use crate::digests::EngineFiles;
+use crate::known::LastResult;
 use crate::record::{Mean, NewVerdict, Record, UnrunTest};
 
 const SCHEMA: Schema = Schema {
@@ -137,24 +139,33 @@ impl HistoryDb {
         })
     }
 
-    /// Returns the mean duration in milliseconds of each test that has one, by history key, in no particular order.
+    /// Returns the last result of each test, by history key.
     /// Returns what has been read so far once `go_on` returns false: a history of half a million tests takes a while.
-    pub fn means(&self, go_on: &dyn Fn() -> bool) -> Result<Vec<(u64, f32)>, DatabaseError> {
+    pub fn last_results(
+        &self,
+        go_on: &dyn Fn() -> bool,
+    ) -> Result<HashMap<u64, LastResult>, DatabaseError> {
         self.database.read(|connection| {
-            let sql = format!("SELECT test, millis, samples FROM results WHERE {IN_CONFIGURATION}");
+            let sql = format!(
+                "SELECT test, millis, samples, flaky_last OR NOT as_expected, last_run
+                 FROM results WHERE {IN_CONFIGURATION}"
+            );
             let mut statement = connection.prepare(&sql)?;
             let mut rows = statement.query([&self.configuration])?;
-            let mut means = Vec::new();
+            let mut results = HashMap::new();
             while let Some(row) = rows.next()? {
                 let key: i64 = row.get(0)?;
-                if let Some(millis) = Mean::from_stored(row.get(1)?, row.get(2)?).millis() {
-                    means.push((key.cast_unsigned(), millis));
-                }
-                if means.len().is_multiple_of(1024) && !go_on() {
+                let last = LastResult {
+                    millis: Mean::from_stored(row.get(1)?, row.get(2)?).millis(),
+                    has_failed: row.get(3)?,
+                    time: row.get::<_, i64>(4)?.try_into().unwrap_or_default(),
+                };
+                results.insert(key.cast_unsigned(), last);
+                if results.len().is_multiple_of(1024) && !go_on() {
                     break;
                 }
             }
-            Ok(means)
+            Ok(results)
         })
     }
 

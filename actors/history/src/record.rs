@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flotilla_messages::{Outcome, TestReport, Verdict};
+use flotilla_messages::{Comparison, Outcome, TestReport, Verdict};
 
 /// The maximum duration that is believed: peers report how long tests took there.
 const MAX_DURATION: Duration = Duration::from_secs(24 * 60 * 60);
@@ -33,7 +33,9 @@ impl NewVerdict {
             .map(|output| output.duration.min(MAX_DURATION).as_millis() as u32);
         let flaky = report.flaky() && report.attempts().all(|attempt| attempt.changed.is_empty());
         let id = report.id.clone();
-        let result = report.verdict();
+        let mut result = report.verdict();
+        // The baseline excuses a failure only in this run. For the next one, the test has failed.
+        result.as_expected &= report.comparison() != Some(Comparison::Excused);
         Self {
             id,
             variation,

@@ -166,7 +166,7 @@ fn what_a_run_came_to_is_known_to_the_next() {
         .unwrap();
     assert_eq!(
         (
-            other.means(&|| true).unwrap().len(),
+            other.last_results(&|| true).unwrap().len(),
             other.record("a").unwrap()
         ),
         (0, None)
@@ -180,8 +180,8 @@ fn reading_ends_when_nobody_is_waiting() {
         .map(|number| noted(&number.to_string(), Outcome::Pass, 1))
         .collect();
     place.db().write(&many, 1).unwrap();
-    assert_eq!(place.db().means(&|| false).unwrap().len(), 1024);
-    assert_eq!(place.db().means(&|| true).unwrap().len(), 5000);
+    assert_eq!(place.db().last_results(&|| false).unwrap().len(), 1024);
+    assert_eq!(place.db().last_results(&|| true).unwrap().len(), 5000);
 }
 
 #[test]
@@ -225,7 +225,10 @@ fn two_writers_at_once_lose_nothing() {
     });
     let db = place.db();
     assert_eq!(db.record("both").unwrap().unwrap().runs, 2 * EACH);
-    assert_eq!(db.means(&|| true).unwrap().len(), 1 + 2 * EACH as usize);
+    assert_eq!(
+        db.last_results(&|| true).unwrap().len(),
+        1 + 2 * EACH as usize
+    );
 }
 
 #[test]
@@ -284,7 +287,7 @@ fn damage_within_a_file_is_found_when_it_is_read_or_written() {
         "{:?}",
         kept.notices
     );
-    assert_eq!(place.db().means(&|| true).unwrap().len(), 10);
+    assert_eq!(place.db().last_results(&|| true).unwrap().len(), 10);
 }
 
 #[test]
@@ -361,7 +364,7 @@ fn a_full_disk_loses_the_last_results_and_nothing_else() {
         !error.is_useless() && !error.is_locked() && error.to_string().contains("full"),
         "{error}"
     );
-    assert_eq!(place.db().means(&|| true).unwrap().len(), 1);
+    assert_eq!(place.db().last_results(&|| true).unwrap().len(), 1);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! The thread of a run that reads and writes its history, and the reporter that feeds it.
 
 use std::cell::Cell;
+use std::collections::HashMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -16,8 +17,8 @@ use flotilla_os::unix_seconds;
 
 use crate::database::DatabaseError;
 use crate::digests::{EngineFiles, TestDigests};
-use crate::estimates::{DurationEstimates, Means};
 use crate::history_db::HistoryDb;
+use crate::known::{KnownResults, LastResult};
 use crate::record::{NewVerdict, UnrunTest};
 
 /// Verdicts are handed to the thread when there are this many ...
@@ -61,7 +62,7 @@ pub struct Kept {
 /// The handle of a run's history thread.
 #[derive(Debug)]
 pub struct HistoryWriter {
-    known: DurationEstimates,
+    known: KnownResults,
     requests: Sender<WriterRequest>,
     kept: Receiver<Kept>,
     /// True if any verdict was recorded, so that the file must be written.
@@ -80,7 +81,7 @@ impl HistoryWriter {
         root: PathBuf,
         engine: EngineFiles,
     ) -> io::Result<Self> {
-        let known = DurationEstimates::default();
+        let known = KnownResults::default();
         let (requests, incoming) = channel();
         let (sender, kept) = channel();
         let for_thread = known.clone();
@@ -99,7 +100,7 @@ impl HistoryWriter {
     }
 
     /// Returns the known durations of the tests; more arrive while the history is being read.
-    pub fn known(&self) -> DurationEstimates {
+    pub fn known(&self) -> KnownResults {
         self.known.clone()
     }
 
@@ -158,7 +159,7 @@ impl HistoryWriter {
 pub struct Recorder {
     shared_name: Box<dyn Fn(&TestName) -> TestName>,
     requests: Sender<WriterRequest>,
-    known: DurationEstimates,
+    known: KnownResults,
     any: Rc<Cell<bool>>,
     noted: Vec<Noted>,
     unrun: Box<FindUnrun>,
@@ -291,12 +292,11 @@ impl HistoryThread {
 
     fn run(
         mut self,
-        known: &DurationEstimates,
+        known: &KnownResults,
         requests: &Receiver<WriterRequest>,
         done: &Sender<Kept>,
     ) {
-        let means = self.read(known);
-        known.set_own(Means::new(means));
+        known.set_own(self.read(known));
         loop {
             match requests.recv() {
                 Ok(WriterRequest::Note(noted)) => self.note(noted),
@@ -322,30 +322,33 @@ impl HistoryThread {
         }
     }
 
-    /// Reads the durations of earlier runs. If that fails, the run continues as if there were none.
-    fn read(&mut self, known: &DurationEstimates) -> Vec<(u64, f32)> {
+    /// Reads the results of earlier runs. If that fails, the run continues as if there were none.
+    fn read(&mut self, known: &KnownResults) -> HashMap<u64, LastResult> {
         match self.try_read(known) {
             // The first write sets the file aside. A run that writes nothing might end before it could say so.
-            Err(DatabaseError::Outdated { .. }) => Vec::new(),
+            Err(DatabaseError::Outdated { .. }) => HashMap::new(),
             Err(error) if error.is_useless() => {
                 self.set_aside(&error);
-                Vec::new()
+                HashMap::new()
             }
             Err(error) => {
                 // A locked file may become writable later. A newer file, or another program's, does not.
                 self.given_up = !error.is_locked();
                 self.add_notice(format!("the history is not used: {error}"));
-                Vec::new()
+                HashMap::new()
             }
-            Ok(means) => means,
+            Ok(results) => results,
         }
     }
 
-    fn try_read(&mut self, known: &DurationEstimates) -> Result<Vec<(u64, f32)>, DatabaseError> {
+    fn try_read(
+        &mut self,
+        known: &KnownResults,
+    ) -> Result<HashMap<u64, LastResult>, DatabaseError> {
         self.db = HistoryDb::open(&self.path, &self.configuration)?;
-        self.db
-            .as_ref()
-            .map_or(Ok(Vec::new()), |db| db.means(&|| !known.reading_stopped()))
+        self.db.as_ref().map_or(Ok(HashMap::new()), |db| {
+            db.last_results(&|| !known.reading_stopped())
+        })
     }
 
     /// Renames a damaged or outdated file; the next write creates a new one.

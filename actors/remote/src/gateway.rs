@@ -16,13 +16,12 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
 use tokio::sync::oneshot;
 
-use crate::RemoteSettings;
 use crate::action::Actions;
 use crate::attempt::Attempts;
 use crate::error::RemoteError;
 use crate::planning::Planner;
-use crate::server::Server;
-use crate::server::Watch;
+use crate::server::{Server, Watch};
+use crate::{CacheUse, RemoteSettings};
 
 /// After this time the user is told that the first action still waits.
 const SILENT: Duration = Duration::from_secs(10);
@@ -124,7 +123,9 @@ async fn serve(settings: Arc<RemoteSettings>, job: GatewayJob) -> Result<(), Rem
         actions = prepare => actions?,
         () = until_done(&mut orders) => return Ok(()),
     };
-    let attempts = Attempts::new(actions, Planner::new(packet, root, &settings.builtin));
+    let mut planner = Planner::new(packet, root, &settings.builtin);
+    planner.identifies_attempts = settings.cache == CacheUse::Off;
+    let attempts = Attempts::new(actions, planner);
 
     // A server queues an action for ever if no worker matches its platform. That cannot be told from a busy server, so
     // the probe goes on waiting, and the user is told once.

@@ -37,6 +37,8 @@ pub struct Planner {
     /// The command of the built-in shell there.
     builtin: Vec<OsString>,
     env: BTreeMap<String, String>,
+    /// Whether tests get the variables that identify their attempt. These would be part of an action's key in a cache.
+    pub identifies_attempts: bool,
 }
 
 fn text(word: impl Into<OsString>) -> String {
@@ -64,6 +66,7 @@ impl Planner {
             .collect();
         Self {
             packet,
+            identifies_attempts: false,
             root,
             tree,
             builtin,
@@ -147,6 +150,9 @@ impl Planner {
     fn step(&self, case: &TestCase) -> Step {
         let process = case.process.as_deref().cloned().unwrap_or_default();
         let mut env = self.env(&case.env, &case.unset_env);
+        if self.identifies_attempts {
+            env.extend(case.identifying_env(0));
+        }
         for (name, supplied) in process.supplied {
             // Each action has a directory to itself, and a number that varies would defeat the action cache.
             let value = match supplied {

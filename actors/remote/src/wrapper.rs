@@ -289,6 +289,7 @@ impl Wrapper {
         // Workers often ignore signals. A launcher that has entered its root keeps tests from inheriting that.
         let launcher = Launcher::new(directory.into(), env).enter_root()?;
         let launch = Launch {
+            inspector: None,
             argv: &argv,
             env: &BTreeMap::new(),
             unset: &[],

@@ -14,7 +14,8 @@ use flotilla_execution::executor::LeaseResult;
 use flotilla_execution::pool::panic_text;
 use flotilla_messages::confinement::denial;
 use flotilla_messages::{
-    CaseId, Cases, Event, EventKind, InfraError, Moment, Outcome, Place, Reporter, RunStatus, Times,
+    CaseId, Cases, Comparison, Event, EventKind, InfraError, Moment, Outcome, Place, Reporter,
+    RunStatus, Times,
 };
 use flotilla_runtime::DeathWatch;
 use tokio::sync::oneshot;
@@ -45,6 +46,11 @@ impl Attempt {
     /// Returns true if the test skipped itself.
     pub fn is_skipped(&self) -> bool {
         matches!(&self.ending, LeaseResult::Judged(judged) if judged.run.judgement.outcome == Outcome::Skip)
+    }
+
+    /// Returns true if the test failed, and that is expected only because the baseline fails too.
+    pub fn fails_on_baseline_too(&self) -> bool {
+        matches!(&self.ending, LeaseResult::Judged(judged) if judged.run.output.comparison() == Some(Comparison::Excused))
     }
 
     /// Returns the error in the test's output that confinement may have caused, if there is one.

@@ -36,6 +36,7 @@ pub fn entry(number: u64) -> Entry {
         serial: false,
         group: None,
         history_key: number,
+        priority: None,
     }
 }
 

@@ -155,6 +155,7 @@ impl Cases for Commands {
             serial: false,
             group: None,
             history_key: id,
+            priority: None,
         };
         Box::new((0..self.commands.len() as u64).map(entry))
     }

@@ -1,15 +1,16 @@
 //! The reporters' data about the machine that runs the tests.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use flotilla_messages::{TestCase, TestReport, shell_words};
+use flotilla_messages::{TestCase, TestName, TestReport, shell_words};
 use flotilla_os::ReadRoot;
 use flotilla_suites::Framework;
 
 use crate::compiled::{FailedFiles, kept_path};
+use crate::failure;
 use crate::record::{RunInfo, RunReader, ShardForm, os_string, text_of};
 
 /// Of which tests the output is shown.
@@ -142,13 +143,18 @@ impl Context {
         if case.recipe.is_none() || self.kept.is_some() {
             return self.direct(case, &self.argv(case));
         }
-        // The runs of a repeated test have names that no command line knows.
-        let name = if self.reported.is_repeated() {
-            case.name.path()
-        } else {
-            case.name.to_string()
-        };
+        let name = self.typed_name(&case.name);
         shell_words::words(self.again.iter().cloned().chain([name.into()]))
+    }
+
+    /// Returns the word that selects this test on a command line.
+    pub fn typed_name(&self, name: &TestName) -> String {
+        // The runs of a repeated test have names that no command line knows.
+        if self.reported.is_repeated() {
+            name.path()
+        } else {
+            name.to_string()
+        }
     }
 
     /// Returns the command of a test that failed: its own, if its file can be kept.
@@ -172,7 +178,7 @@ impl Context {
 pub enum Extent {
     /// All of it.
     Full,
-    /// Nothing: it is the first one above the limit.
+    /// Nothing: it is the first one that is left out.
     FirstLeftOut,
     /// The failure is not shown.
     Nothing,
@@ -183,8 +189,10 @@ pub enum Extent {
 pub struct Reported {
     /// Whether each test runs several times.
     repeated: bool,
-    /// The maximum number of failures that are reported in full.
+    /// The number of failures that are all reported in full.
     limit: usize,
+    /// After these, a failure is reported in full unless this many with its cause were.
+    per_cause: usize,
     state: Arc<Mutex<ReportedState>>,
 }
 
@@ -193,6 +201,9 @@ struct ReportedState {
     /// The test's id and outcome of each failure, if tests run several times.
     seen: BTreeSet<String>,
     count: usize,
+    /// The number of failures with each cause.
+    causes: BTreeMap<String, usize>,
+    has_left_out: bool,
 }
 
 impl Default for Reported {
@@ -209,7 +220,17 @@ impl Reported {
         Self {
             repeated,
             limit,
+            per_cause: 0,
             state: Arc::default(),
+        }
+    }
+
+    /// Lets failures above the limit be reported as long as fewer than `count` with the same cause were.
+    #[must_use]
+    pub fn with_per_cause(self, count: usize) -> Self {
+        Self {
+            per_cause: count,
+            ..self
         }
     }
 
@@ -229,10 +250,14 @@ impl Reported {
             return Extent::Nothing;
         }
         state.count = state.count.saturating_add(1);
-        match state.count.checked_sub(self.limit) {
-            None | Some(0) => Extent::Full,
-            Some(1) => Extent::FirstLeftOut,
-            Some(_) => Extent::Nothing,
+        let alike = state.causes.entry(failure::cause(report)).or_default();
+        *alike += 1;
+        if *alike <= self.per_cause || state.count <= self.limit {
+            Extent::Full
+        } else if std::mem::replace(&mut state.has_left_out, true) {
+            Extent::Nothing
+        } else {
+            Extent::FirstLeftOut
         }
     }
 }

@@ -6,8 +6,8 @@ use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use flotilla_messages::{
-    Cases, Event, EventKind, FlakyTest, PeerShare, Reporter, RunEnd, StopReason, Summary, TestName,
-    TestReport, Warmth,
+    Cases, Comparison, Event, EventKind, FlakyTest, PeerShare, Reporter, RunEnd, StopReason,
+    Summary, TestName, TestReport, Warmth,
 };
 
 use crate::console::Console;
@@ -35,6 +35,8 @@ pub struct Ending {
     more_changed: u64,
     /// The line of the first test that passed only in a warm engine.
     refuted: Option<String>,
+    /// The number of failures for each result of comparing them with the baseline.
+    compared: BTreeMap<Comparison, u64>,
 }
 
 /// How to run only the failed tests again.
@@ -85,6 +87,7 @@ impl Ending {
             changed: Vec::new(),
             more_changed: 0,
             refuted: None,
+            compared: BTreeMap::new(),
         }
     }
 
@@ -105,6 +108,16 @@ impl Ending {
         lines.append(&mut self.changed);
         if let more @ 1.. = self.more_changed {
             lines.push(format!("  ... and {more} more with changed files"));
+        }
+        if !self.compared.is_empty() {
+            let counts = self
+                .compared
+                .iter()
+                .map(|(comparison, count)| format!("{count} {comparison}"));
+            lines.push(format!(
+                "Failures compared with the baseline: {}.",
+                Vec::from_iter(counts).join("; ")
+            ));
         }
         lines.extend(self.without_verdict(end));
         lines.extend(places(end));
@@ -203,6 +216,9 @@ impl Reporter for Ending {
     fn event(&mut self, event: &Event) {
         if let EventKind::Finished(report) = &event.kind {
             self.skips.note(report);
+            if let Some(comparison) = report.comparison() {
+                *self.compared.entry(comparison).or_default() += 1;
+            }
             if self.refuted.is_none() && report.attempts().any(|it| it.has_warmth(Warmth::Refuted))
             {
                 self.refuted = Some(format!(

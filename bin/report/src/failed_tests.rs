@@ -2,10 +2,12 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use flotilla_messages::{Outcome, Place, TestName, TestReport};
 
 use crate::failure;
+use crate::format::{clause, counted};
 
 /// The maximum number of failures that are listed one by one.
 const MAX_LISTED: usize = 20;
@@ -13,15 +15,18 @@ const MAX_LISTED: usize = 20;
 const MAX_GROUPS: usize = 10;
 /// The number of tests that are named of each group.
 const MAX_NAMED: usize = 3;
-/// The maximum number of directories in the name of a group, with the suite.
-const MAX_DEPTH: usize = 4;
 
 /// The tests whose outcome was not expected, with the reason of each.
 #[derive(Debug, Default)]
-pub struct FailedTests(BTreeMap<TestName, String>);
+pub struct FailedTests(BTreeMap<TestName, FailedTest>);
 
-/// A group: the kind of failure, and the directory of the tests.
-type Group<'a> = (String, String, Vec<(&'a TestName, &'a str)>);
+#[derive(Debug)]
+struct FailedTest {
+    /// The outcome and the reason, on one line.
+    summary: String,
+    /// What it has in common with the others of its group.
+    cause: String,
+}
 
 impl FailedTests {
     /// Adds a test, unless its outcome was expected.
@@ -39,7 +44,10 @@ impl FailedTests {
         };
         self.0.insert(
             report.name.clone(),
-            format!("{}{all}", failure::summary(report)),
+            FailedTest {
+                summary: format!("{}{all}", failure::summary(report)),
+                cause: failure::cause(report),
+            },
         );
     }
 
@@ -50,7 +58,9 @@ impl FailedTests {
 
     /// Returns the tests, sorted by name, each with the reason.
     pub fn iter(&self) -> impl Iterator<Item = (&TestName, &str)> {
-        self.0.iter().map(|(name, why)| (name, why.as_str()))
+        self.0
+            .iter()
+            .map(|(name, test)| (name, test.summary.as_str()))
     }
 
     /// Returns whether [`Self::lines`] leaves tests out.
@@ -58,7 +68,7 @@ impl FailedTests {
         self.count() > MAX_LISTED
     }
 
-    /// Returns a line for each test, or for each group of tests that failed for the same reason in the same directory.
+    /// Returns a line for each test, or for each group of tests that failed  for the same reason.
     pub fn lines(&self) -> Vec<String> {
         if !self.is_grouped() {
             return self
@@ -66,64 +76,41 @@ impl FailedTests {
                 .map(|(name, why)| format!("  {name}: {why}"))
                 .collect();
         }
-        // Directories are cut shorter until the groups are few enough to be listed.
-        let all = (1..=MAX_DEPTH).rev().map(|depth| self.groups(depth));
-        let mut groups = all.reduce(|finer, coarser| {
-            if finer.len() > MAX_GROUPS {
-                coarser
-            } else {
-                finer
-            }
-        });
-        let groups = groups.get_or_insert_default();
-        groups.sort_by_key(|(.., tests)| Reverse(tests.len()));
-        let mut lines: Vec<String> = groups
+        let mut groups: BTreeMap<&str, Vec<(&TestName, &str)>> = BTreeMap::new();
+        for (name, test) in &self.0 {
+            groups
+                .entry(&test.cause)
+                .or_default()
+                .push((name, &test.summary));
+        }
+        let mut groups = Vec::from_iter(groups);
+        groups.sort_by_key(|(_, tests)| Reverse(tests.len()));
+        let (listed, others) = groups.split_at(groups.len().min(MAX_GROUPS));
+        let mut lines: Vec<String> = listed
             .iter()
-            .take(MAX_GROUPS)
-            .flat_map(group_lines)
+            .flat_map(|(cause, tests)| group_lines(cause, tests))
             .collect();
-        let others: Vec<usize> = groups
-            .iter()
-            .skip(MAX_GROUPS)
-            .map(|(.., tests)| tests.len())
-            .collect();
-        if !others.is_empty() {
-            let tests: usize = others.iter().sum();
+        if let more @ 1.. = others.iter().map(|(_, tests)| tests.len()).sum::<usize>() {
             lines.push(format!(
-                "  ... and {tests} more, for other reasons or in other directories"
+                "  ... and {more} more, for {}",
+                counted(others.len(), "other reason")
             ));
         }
         lines
     }
-
-    /// Groups the tests by the kind of their failure, and by their directory with at most `depth` parts.
-    fn groups(&self, depth: usize) -> Vec<Group<'_>> {
-        let mut groups: BTreeMap<(String, String), Vec<(&TestName, &str)>> = BTreeMap::new();
-        for (name, why) in self.iter() {
-            let path = name.path();
-            let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
-            let directory = directory
-                .split('/')
-                .take(depth)
-                .collect::<Vec<_>>()
-                .join("/");
-            groups
-                .entry((kind(why), directory))
-                .or_default()
-                .push((name, why));
-        }
-        groups
-            .into_iter()
-            .map(|((kind, directory), tests)| (kind, directory, tests))
-            .collect()
-    }
 }
 
-fn group_lines((kind, directory, tests): &Group<'_>) -> Vec<String> {
-    if let [(name, why)] = tests[..] {
-        return vec![format!("  {name}: {why}")];
+/// Returns the lines of the tests with one cause, given their names and summaries.
+fn group_lines(cause: &str, tests: &[(&TestName, &str)]) -> Vec<String> {
+    if let [(name, summary)] = tests {
+        return vec![format!("  {name}: {summary}")];
     }
-    let mut lines = vec![format!("  {} tests in {directory}: {kind}", tests.len())];
+    let directory = common_directory(tests.iter().map(|(name, _)| name.path()));
+    let mut lines = vec![format!(
+        "  {} tests{}: {cause}",
+        tests.len(),
+        clause(" in ", directory, "")
+    )];
     lines.extend(
         tests
             .iter()
@@ -136,34 +123,16 @@ fn group_lines((kind, directory, tests): &Group<'_>) -> Vec<String> {
     lines
 }
 
-/// Returns the part of a reason that tests have in common: without quoted texts, numbers of lines, and the message of an
-/// error.
-fn kind(why: &str) -> String {
-    let mut kind = String::new();
-    let mut rest = why;
-    while let Some((before, quoted)) = rest.split_once('"') {
-        let mut escaped = false;
-        let end = quoted.find(|char| {
-            let ends = char == '"' && !escaped;
-            escaped = char == '\\' && !escaped;
-            ends
-        });
-        kind.push_str(before);
-        kind.push_str("\"...\"");
-        rest = end.map_or("", |end| &quoted[end + 1..]);
+/// Returns the deepest directory that has all these paths, if there is one.
+fn common_directory(mut paths: impl Iterator<Item = String>) -> Option<String> {
+    let first = paths.next()?;
+    let (mut directory, _) = first.rsplit_once('/')?;
+    for path in paths {
+        while !Path::new(&path).starts_with(directory) {
+            directory = directory.rsplit_once('/')?.0;
+        }
     }
-    kind.push_str(rest);
-    let end = kind
-        .match_indices(": ")
-        .nth(1)
-        .map_or(kind.len(), |(at, _)| at);
-    kind.truncate(end);
-    let words = kind.split(' ').scan("", |before, word| {
-        let is_number = *before == "line" && word.starts_with(|char: char| char.is_ascii_digit());
-        *before = word;
-        Some(if is_number { "N" } else { word })
-    });
-    words.collect::<Vec<_>>().join(" ")
+    Some(directory.to_owned())
 }
 
 /// Formats the outcomes of attempts: `FAIL on 10.0.0.7, then PASS`.
@@ -180,50 +149,45 @@ mod tests {
     use super::*;
 
     fn failed(tests: impl IntoIterator<Item = (String, String)>) -> FailedTests {
-        let name = |path: String| {
-            let (suite, name) = path.split_once('/').unwrap();
-            TestName {
-                suite: suite.into(),
-                name: name.into(),
-                variant: "default".into(),
-                detail: None,
-            }
-        };
-        FailedTests(
-            tests
-                .into_iter()
-                .map(|(path, why)| (name(path), why))
-                .collect(),
-        )
+        let mut failed = FailedTests::default();
+        for (name, why) in tests {
+            failed.note(&TestReport {
+                outcome: Outcome::Fail,
+                as_expected: false,
+                why: Some(why),
+                ..TestReport::for_tests(&name)
+            });
+        }
+        failed
     }
 
     #[test]
     fn a_few_failures_are_listed_one_by_one() {
-        let tests = failed((0..MAX_LISTED).map(|n| (format!("s/{n:02}"), "FAIL".into())));
+        let tests = failed((0..MAX_LISTED).map(|n| (format!("{n:02}"), "no".into())));
         let lines = tests.lines();
         assert_eq!(
             (lines.len(), lines[1].as_str()),
-            (MAX_LISTED, "  s/01 (default): FAIL")
+            (MAX_LISTED, "  s/01 (default): FAIL: no")
         );
     }
 
     #[test]
-    fn many_failures_are_grouped_by_reason_and_directory() {
+    fn many_failures_are_grouped_by_their_cause() {
         let area = |area: u32, count: u32, why: &'static str| {
             (0..count).map(move |n| {
                 (
-                    format!("s/area{area}/{n:04}"),
+                    format!("area{area}/{n:04}"),
                     why.replace('#', &n.to_string()),
                 )
             })
         };
-        let tests = area(1, 2000, "FAIL: ended with exit code 1")
+        let tests = area(1, 2000, "ended with exit code 1")
             .chain(area(
                 2,
                 900,
-                r##"FAIL: line # of stdout is "a\"#", expected "b""##,
+                r##"line # of stdout is "a\"#", expected "b""##,
             ))
-            .chain(area(3, 1, "CRASH: ended by signal 11"));
+            .chain(area(3, 1, "ended by signal 11"));
         let lines = failed(tests).lines();
         let expected = [
             "  2000 tests in s/area1: FAIL: ended with exit code 1",
@@ -236,39 +200,28 @@ mod tests {
         assert_eq!(lines[..6], expected);
         assert_eq!(
             lines[10],
-            "  s/area3/0000 (default): CRASH: ended by signal 11"
+            "  s/area3/0000 (default): FAIL: ended by signal 11"
         );
         assert_eq!(lines.len(), 11);
     }
 
     #[test]
-    fn directories_are_as_deep_as_the_groups_allow() {
-        let deep = |directories: usize| {
-            let why = |n| {
-                format!("FAIL: uncaught TypeError: {n} is no function (ended with exit code 1)")
-            };
-            let lines =
-                failed((0..600).map(|n| (format!("s/a/b/d{}/{n}", n % directories), why(n))))
-                    .lines();
-            (lines[0].clone(), lines.len())
+    fn a_group_has_the_directory_that_its_tests_share_and_rare_causes_are_counted() {
+        let one_cause = |n| {
+            (
+                format!("a/b/d{}/{n}", n % 50),
+                format!("test/{n}.js:{n}: ReferenceError: Temporal is not defined"),
+            )
         };
         assert_eq!(
-            deep(2),
-            (
-                "  300 tests in s/a/b/d0: FAIL: uncaught TypeError".into(),
-                10
-            )
+            failed((0..600).map(one_cause)).lines()[0],
+            "  600 tests in s/a/b: FAIL: ReferenceError: Temporal is not defined"
         );
+        let lines =
+            failed((0..60).map(|n| (n.to_string(), format!("f{n} is no function")))).lines();
         assert_eq!(
-            deep(50),
-            ("  600 tests in s/a/b: FAIL: uncaught TypeError".into(), 5)
-        );
-        let reasons =
-            failed((0..60).map(|n| (format!("s/{n}"), format!("FAIL: reason {n}")))).lines();
-        assert_eq!(reasons.len(), MAX_GROUPS + 1);
-        assert_eq!(
-            reasons[MAX_GROUPS],
-            "  ... and 50 more, for other reasons or in other directories"
+            lines[MAX_GROUPS..],
+            ["  ... and 50 more, for 50 other reasons"]
         );
     }
 }

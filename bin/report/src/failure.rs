@@ -8,7 +8,7 @@ use flotilla_messages::{Captured, Event, EventKind, Exit, Outcome, TestReport};
 
 use crate::console::Console;
 use crate::context::{Context, Extent};
-use crate::format::{clause, seconds};
+use crate::format::{clause, command_line, seconds};
 use crate::printable::printable;
 
 /// Returns what is shown of a test that has ended, ready to print: a failure in full, and the output of another test if
@@ -136,6 +136,9 @@ fn headed(head: &str, report: &TestReport, context: &Context, console: &Console)
     if context.shows.failed {
         out.extend(streams(report, console));
     }
+    if let Some(stacks) = stacks(report, context) {
+        out.extend(format!("--- stacks ---\n{stacks}\n").into_bytes());
+    }
     let mut line = |bytes: &[u8]| {
         out.extend_from_slice(bytes);
         out.push(b'\n');
@@ -156,13 +159,31 @@ fn headed(head: &str, report: &TestReport, context: &Context, console: &Console)
             line(format!("It got {error}: {PEERS_CONFINE}. --no-network runs it here.").as_bytes());
         }
     }
+    if let Some(reason) = report.reason().filter(|reason| reason.place.is_some()) {
+        // Editors follow a place only at the start of a line.
+        line(reason.to_string().as_bytes());
+    }
     line(console.styled("1;31", &closing(report)).as_bytes());
     out
 }
 
-/// The line in place of the failures above the limit.
-const LEFT_OUT: &str =
-    "Further failures are only listed at the end; --show-output=failed shows all in full.";
+/// Returns the stacks of a crash or a hang. Without frames, it ends with the command that starts a debugger.
+pub fn stacks(report: &TestReport, context: &Context) -> Option<String> {
+    let stacks = report.output.as_ref()?.stacks()?;
+    if stacks.has_frames {
+        return Some(stacks.text.clone());
+    }
+    let options = [
+        "--debugger".into(),
+        "gdb --args".into(),
+        context.typed_name(&report.name).into(),
+    ];
+    let command = command_line(context.again.iter().cloned().chain(options));
+    Some(format!("{}\nTo look yourself: {command}", stacks.text))
+}
+
+/// The line in place of the first failure that is left out.
+const LEFT_OUT: &str = "From here on, some failures are only counted at the end; --show-output=failed shows all in full.";
 
 /// Formats `Queued 0.10 s, ran 1.20 s, transfer 0.03 s; attempt 2.`
 fn times(report: &TestReport) -> String {
@@ -209,6 +230,7 @@ pub fn expectation(report: &TestReport) -> String {
         Some(case) => names(&case.expectation.outcomes),
         None => "PASS".into(),
     };
+    let compared = clause(" (", report.comparison(), ")");
     let why = clause(": ", report.why.as_ref(), "");
     let rule = report
         .case
@@ -218,7 +240,7 @@ pub fn expectation(report: &TestReport) -> String {
     let doubt = clause("\nDoubtful: ", report.doubt(), "");
     let changed = clause("\nIt ", report.changed.note(), ".");
     format!(
-        "expected {expected}, got {}{why}{reason}{doubt}{changed}",
+        "expected {expected}, got {}{compared}{why}{reason}{doubt}{changed}",
         report.outcome
     )
 }
@@ -230,6 +252,13 @@ pub fn summary(report: &TestReport) -> String {
     line.strip_prefix("expected PASS, got ")
         .unwrap_or(line)
         .to_owned()
+}
+
+/// Returns what failures of one group have in common: the outcome, and the [cause](flotilla_messages::Reason::cause).
+pub fn cause(report: &TestReport) -> String {
+    let compared = clause(" (", report.comparison(), ")");
+    let cause = clause(": ", report.reason().map(|reason| reason.cause()), "");
+    format!("{}{compared}{cause}", report.verdict())
 }
 
 /// Returns the outcomes as status files name them, joined by "or".

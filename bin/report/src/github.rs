@@ -1,8 +1,8 @@
 //! GitHub Actions: failures as annotations, and a summary of the run on the job's page.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use flotilla_messages::{Arg, Event, EventKind, ExitCode, Reporter, RunEnd, TestCase, TestReport};
+use flotilla_messages::{Event, EventKind, ExitCode, Reporter, RunEnd, SourceLine, TestReport};
 
 use crate::console::Console;
 use crate::context::Context;
@@ -73,7 +73,7 @@ impl Github {
     /// Formats `::error file=test/a.js,line=3,title=s/a (default)::FAIL: ended with exit code 1`.
     fn annotation(&self, report: &TestReport) -> String {
         let mut properties = Vec::new();
-        if let Some(SourcePlace { file, line }) = SourcePlace::find(report, &self.context.root) {
+        if let Some(SourcePlace { file, line }) = SourcePlace::find(report) {
             let path = self.in_workspace(self.context.root.join(file));
             properties.push(format!("file={}", property(&path.display().to_string())));
             properties.extend(line.map(|line| format!("line={line}")));
@@ -259,20 +259,21 @@ pub struct SourcePlace {
 
 impl SourcePlace {
     /// Returns the place at which a test failed; `None` if the test has no file.
-    pub fn find(report: &TestReport, root: &Path) -> Option<Self> {
+    pub fn find(report: &TestReport) -> Option<Self> {
         let Some(case) = &report.case else {
             // The test's file cannot be read or is invalid.
             return Self::named_in(report.why.as_deref()?, &report.name.name);
         };
-        let file = file(case)?.to_owned();
-        let output = report.output.as_ref();
-        let streams = output
-            .into_iter()
-            .flat_map(|output| [&output.stderr, &output.stdout]);
-        let line = streams
-            .into_iter()
-            .find_map(|stream| line_in(&stream.text(), &root.join(&file), &file));
-        Some(Self { file, line })
+        Some(match report.reason().and_then(|reason| reason.place) {
+            Some(SourceLine { file, line }) => Self {
+                file,
+                line: Some(line),
+            },
+            None => Self {
+                file: case.source_file()?.to_owned(),
+                line: None,
+            },
+        })
     }
 
     /// Returns the place of this test that a message names: `test/d/a.js:3: ...`, `cannot read test/d/a.js: ...`.
@@ -289,31 +290,6 @@ impl SourcePlace {
             })
         })
     }
-}
-
-/// Returns the test's own file. Other files in its command, such as a harness, have other names.
-fn file(case: &TestCase) -> Option<&str> {
-    if let Some(file) = case.recipe.as_ref().and_then(|recipe| recipe.test_file()) {
-        return Some(file);
-    }
-    let paths = case.args.iter().rev().filter_map(|arg| match arg {
-        Arg::Path(path) | Arg::Embedded { path, .. } => Some(path.as_str()),
-        _ => None,
-    });
-    let stem = |path: &str| Path::new(path).with_extension("");
-    paths
-        .into_iter()
-        .find(|path| stem(path).ends_with(stem(&case.name.name)))
-}
-
-/// Returns the number after the first `FILE:` in a text.
-fn line_in(text: &str, absolute: &Path, relative: &str) -> Option<usize> {
-    let absolute = absolute.display().to_string();
-    let numbers = [absolute.as_str(), relative].into_iter().flat_map(|name| {
-        text.match_indices(name)
-            .filter_map(|(at, name)| number(&text[at + name.len()..]))
-    });
-    numbers.into_iter().next()
 }
 
 /// Returns the number of a line, such as 3 from `:3: error`.
@@ -352,20 +328,6 @@ mod tests {
         );
     }
 
-    #[test]
-    fn the_line_is_that_of_the_tests_own_file() {
-        let text = "at f (/r/test/assert.js:7)\nat /r/test/a.js: x\n/r/test/a.js:12:3";
-        assert_eq!(
-            line_in(text, Path::new("/r/test/a.js"), "test/a.js"),
-            Some(12)
-        );
-        assert_eq!(
-            line_in("test/a.js:4", Path::new("/r/test/a.js"), "test/a.js"),
-            Some(4)
-        );
-        assert_eq!(line_in("a.js:0", Path::new("/r/a.js"), "a.js"), None);
-    }
-
     /// The annotation for broken frontmatter had no file.
     #[test]
     fn a_test_without_a_case_has_the_place_that_the_reason_names() {
@@ -392,22 +354,5 @@ mod tests {
         ] {
             assert_eq!(place(other), None, "{other}");
         }
-    }
-
-    #[test]
-    fn the_test_is_known_among_other_files() {
-        let path = |path: &str| Arg::Path(path.into());
-        let args = vec![
-            path("test/s/harness.js"),
-            path("test/s/d/a.js"),
-            Arg::Text("x".into()),
-        ];
-        let mut case = TestCase {
-            args,
-            ..TestCase::for_tests("d/a")
-        };
-        assert_eq!(file(&case), Some("test/s/d/a.js"));
-        case.args.remove(1);
-        assert_eq!(file(&case), None);
     }
 }

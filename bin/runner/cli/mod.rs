@@ -28,6 +28,7 @@ use selection::{Choosing, TestList, TestListError};
 /// The headings of `--help` by which other code picks options.
 pub mod heading {
     pub const REPEATS: &str = "Repeats and reruns";
+    pub const BISECTION: &str = "Bisection";
     pub const LISTING: &str = "Listing";
     pub const REPORTS: &str = "Reports";
     pub const SPECIAL_RUNS: &str = "Special runs";
@@ -54,6 +55,7 @@ Subcommands:
   why            Explain a test, or the machines of a run
   runs           List, replay, compare and exchange recorded runs
   history        Show durations, flaky tests and changed outcomes of earlier runs
+  bisect         Find the commit that made tests fail
   diff           Compare the results of two runs
   peers          Show the machines that a run with these options would use, and why not
   verify         Compare the tests that would run with those of V8's or Node's own runner
@@ -80,7 +82,7 @@ options! {
     #[command(
         name = "runner",
         version = manual::version(),
-        override_usage = "runner [OPTIONS] [TESTS]...\n       runner why|runs|history|diff|peers|verify|worker|shell|completions|man|help ...",
+        override_usage = "runner [OPTIONS] [TESTS]...\n       runner why|runs|history|bisect|diff|peers|verify|worker|shell|completions|man|help ...",
         max_term_width = 110,
         args_override_self = true,
         // As Python's optparse does, which V8 uses.
@@ -171,6 +173,10 @@ options! {
         /// Whether the user has asked for the sandbox, and not only the tree. Known once the settings are read.
         [none] #[arg(skip)]
         pub asks_for_sandbox: bool,
+
+        /// Whether `--order` is on the command line, and not only in the settings. Known once these are read.
+        [none] #[arg(skip)]
+        pub has_order: bool,
 
         /// Whether this is the command line of `runner verify`.
         [none] #[arg(skip)]

@@ -159,6 +159,35 @@ options! {
         #[arg(long, value_name = "RUN", require_equals = true, conflicts_with = "cat", help_heading = heading::REPEATS)]
         pub rerun_failed: Option<Option<RunRef>>,
 
+        /// Run again whenever the engine or a selected test has changed, until Ctrl-C is pressed.
+        [harmless]
+        #[arg(long, conflicts_with_all = ["list", "list_format", "cat", "until_fail", "debugger"], help_heading = heading::REPEATS)]
+        pub watch: bool,
+
+        /// The change by which --order=likely finds related tests: a revision to compare the working tree with, or
+        /// a file with a unified diff [default: uncommitted changes, else the last commit].
+        [path] #[arg(long, value_name = "REV|FILE", help_heading = "Execution")]
+        pub changes: Option<PathBuf>,
+
+        /// Run each unexpected failure on this earlier engine or build directory too, and report it as new, already
+        /// failing or flaky.
+        [program] #[arg(long, value_name = "PATH", help_heading = heading::REPEATS)]
+        pub baseline: Option<PathBuf>,
+
+        /// Count tests that fail in the same way on the baseline as expected failures.
+        [harmless] #[arg(long, requires = "baseline", help_heading = heading::REPEATS)]
+        pub baseline_ok: bool,
+
+        /// Write an HTML report to this file. It is self-contained and works offline.
+        [path]
+        #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "list_format", "cat", "debugger"], help_heading = heading::REPORTS)]
+        pub html: Option<PathBuf>,
+
+        /// Open the HTML report in a browser when the run has ended [default file: one in the user's cache directory].
+        [program]
+        #[arg(long, conflicts_with_all = ["list", "list_format", "cat", "debugger", "until_fail"], help_heading = heading::REPORTS)]
+        pub open: bool,
+
         /// Write the events of the run to this file as they happen, one JSON object per line; see docs/events.md.
         /// With -, they go to standard output, and everything else to standard error.
         [path]

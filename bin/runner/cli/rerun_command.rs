@@ -13,7 +13,8 @@ use crate::runner::cli::is_run;
 use crate::runner::session::run::MAX_FAILURES;
 
 /// The headings of options that the command leaves out. The others choose the tree, the engine, and how tests run.
-const HEADINGS: [&str; 5] = [
+const HEADINGS: [&str; 6] = [
+    heading::BISECTION,
     heading::REPEATS,
     heading::LISTING,
     heading::REPORTS,
@@ -31,22 +32,7 @@ const MAX_TESTS_LEN: usize = 4000;
 /// Returns the command for a run of `program` whose arguments gave these matches of `cli`.
 pub fn command(program: OsString, cli: &Command, matches: &ArgMatches) -> Rerun {
     let mut again = vec![program];
-    let given =
-        |arg: &&Arg| matches.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine);
-    let counts = |arg: &&Arg| {
-        let heading = arg.get_help_heading().unwrap_or_default();
-        let id = arg.get_id().as_str();
-        !arg.is_positional()
-            && !HEADINGS.contains(&heading)
-            && !OPTIONS.contains(&id)
-            && id != LIMIT
-    };
-    again.extend(
-        cli.get_arguments()
-            .filter(given)
-            .filter(counts)
-            .flat_map(|arg| option(arg, matches)),
-    );
+    again.extend(deciding_options(cli, matches));
     let before = again.len();
     again.push("--rerun-failed".into());
     let tests: Vec<&OsStr> = matches.get_raw("tests").into_iter().flatten().collect();
@@ -79,6 +65,25 @@ pub fn command(program: OsString, cli: &Command, matches: &ArgMatches) -> Rerun 
         limit,
         unlimited,
     }
+}
+
+/// Returns the options of a command line that choose the tree and the engine, and how tests run.
+pub fn deciding_options(cli: &Command, matches: &ArgMatches) -> Vec<OsString> {
+    let deciding = given(cli, matches).filter(|arg| is_deciding(arg));
+    deciding.flat_map(|arg| option(arg, matches)).collect()
+}
+
+/// Returns the arguments that are on the command line.
+pub fn given<'a>(cli: &'a Command, matches: &'a ArgMatches) -> impl Iterator<Item = &'a Arg> {
+    cli.get_arguments()
+        .filter(|arg| matches.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine))
+}
+
+/// Whether an argument is among the [deciding options](deciding_options).
+pub fn is_deciding(arg: &Arg) -> bool {
+    let heading = arg.get_help_heading().unwrap_or_default();
+    let id = arg.get_id().as_str();
+    !arg.is_positional() && !HEADINGS.contains(&heading) && !OPTIONS.contains(&id) && id != LIMIT
 }
 
 /// Returns an option with its values, as words.

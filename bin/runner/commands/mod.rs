@@ -3,6 +3,7 @@
 //! Only the first word can be a subcommand, and only if the tree has no suite of that name. Nothing of the tree is opened
 //! to find that out.
 
+mod bisect;
 pub mod diff;
 pub(crate) mod history;
 pub(crate) mod runs;
@@ -33,7 +34,7 @@ const BRIEF: &str = "\
 Runs a JavaScript engine's test suites: V8's, Node's, test262 and your own.
 
 Usage: runner [OPTIONS] [TESTS]...           run tests [default: all]
-       runner why|runs|history|verify ...    other commands, see runner help
+       runner why|runs|history|bisect ...    other commands, see runner help
 TESTS are suites, tests (mjsunit/array-sort), globs ('webkit/fast/*') or paths.
 
 --root DIR                  test tree [default: this directory or one above it]
@@ -62,6 +63,8 @@ pub(crate) enum CommandError {
     #[error(transparent)]
     Subcommand(#[from] SubcommandError),
     #[error(transparent)]
+    Bisect(#[from] bisect::BisectError),
+    #[error(transparent)]
     Pages(#[from] PagesError),
     #[error(transparent)]
     Record(#[from] RecordError),
@@ -71,6 +74,8 @@ pub(crate) enum CommandError {
     NotRecorded(String),
     #[error("no recorded runs: this directory is not in a test tree; name one with --root")]
     NoTree,
+    #[error("the run could not be recorded")]
+    NoRecord,
     #[error("cannot read the history: {0}")]
     Database(#[from] DatabaseError),
     #[error("no history: {0} has no runs of this tree")]
@@ -98,6 +103,7 @@ impl CommandError {
     fn exit_code(&self) -> ExitCode {
         match self {
             Self::App(error) => error.exit_code(),
+            Self::Bisect(error) => error.exit_code(),
             Self::Record(RecordError::Write(..))
             | Self::Pages(_)
             | Self::Report(_)
@@ -131,6 +137,7 @@ fn dispatch(words: Vec<OsString>) -> Result<ExitCode, CommandError> {
     let rest = words.get(1..).unwrap_or_default();
     match name.unwrap_or_default() {
         "runs" => return runs::main(words),
+        "bisect" => return bisect::main(words),
         "diff" => return Ok(diff::main(words)),
         "worker" => return Ok(worker::main(words)),
         "shell" => return Ok(flotilla_shell::run(rest).into()),
@@ -179,6 +186,7 @@ pub(crate) fn whole() -> Command {
         about("why", why::command()),
         about("runs", runs::command()),
         about("history", history::command()),
+        about("bisect", bisect::command()),
         about("diff", diff::command()),
         about("peers", peers_command()),
         about("verify", verify_command()),
@@ -300,10 +308,11 @@ fn showing_only(command: Command, ids: &[&str]) -> Command {
 }
 
 /// All subcommands.
-pub(crate) const SUBCOMMANDS: [&str; 11] = [
+pub(crate) const SUBCOMMANDS: [&str; 12] = [
     "why",
     "runs",
     "history",
+    "bisect",
     "diff",
     "peers",
     "verify",
@@ -504,7 +513,8 @@ mod tests {
         for text in ["--subcommand dif", "--subcommand=dif"] {
             let error = find(&words(text), Path::new("/")).unwrap_err().to_string();
             assert!(
-                error.contains("did you mean 'diff'?") && error.contains("history diff peers"),
+                error.contains("did you mean 'diff'?")
+                    && error.contains("history bisect diff peers"),
                 "{error}"
             );
         }

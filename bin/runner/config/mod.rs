@@ -8,21 +8,20 @@ pub mod settings;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use executors::RemoteUrl;
-use file::{ConfigFile, TreeRights, notable};
+use executors::{CacheMode, RemoteUrl};
+use file::{ConfigFile, RefusedSetting, TreeRights, notable};
 use flotilla_messages::with_bytes_shown;
 use flotilla_os::ReadRoot;
 use serde::Deserialize;
 use serde::de::Error as _;
-use settings::Settings;
+use settings::{Filter, Settings};
 use toml::{Table, Value};
 
 use crate::options::{ConfigError, Declares, Entries, Section, environment, hint_for, lay};
+use crate::runner::cli::modes::ChangingInputs;
 use crate::runner::cli::{Cli, node};
+use crate::runner::config::settings::Confirm;
 use crate::runner::error::AppError;
-use executors::CacheMode;
-use file::RefusedSetting;
-use settings::Filter;
 
 /// The value of `--shell` for the built-in shell.
 pub const BUILTIN: &str = "builtin";
@@ -148,15 +147,23 @@ fn apply_variant_shorthands(cli: &Cli, settings: &mut Settings) {
     }
 }
 
-/// Applies what `--stress`, `--until-fail` and `--no-capture` imply.
+/// Applies what `--stress`, `--until-fail`, `--baseline`, `--watch` and `--no-capture` imply.
 fn apply_modes(cli: &Cli, settings: &mut Settings) {
     if cli.special.is_stress() {
         // Failures are counted, so none ends the run.
         settings.exit_after_n_failures.get_or_insert(0);
     }
-    if cli.special.is_stress() || cli.control.until_fail {
+    if cli.special.repeats(None).is_several() || cli.control.until_fail {
         // These tests are meant to run again, whatever an action cache knows.
         settings.remote.get_or_insert_default().cache = Some(CacheMode::Off);
+    }
+    if cli.control.baseline.is_some() {
+        // Only this machine has the baseline, so each failure of a peer must run here as well.
+        settings.confirm_failures = Some(Confirm::All);
+    }
+    if cli.control.watch {
+        // The next run is for the new engine.
+        settings.changing_inputs = Some(ChangingInputs::Stop);
     }
     if cli.special.no_capture {
         // The output of one test at a time is shown, and only this machine has it at once.

@@ -128,8 +128,15 @@ options! {
         [harmless] #[arg(long, value_name = "N", help_heading = "Execution")]
         pub exit_after_n_failures: Option<u64>,
 
-        /// Start tests in the order in which they are found, not longest first.
-        [harmless] #[arg(long, alias = "nosorting", help_heading = "Execution")]
+        /// Which tests start first: likely failures, the longest, or those that are listed first. With --list, print
+        /// them in this order [default: likely].
+        [harmless, clears "no-sorting"]
+        #[arg(long, value_name = "likely|longest|listed", help_heading = "Execution")]
+        pub order: Option<Order>,
+
+        /// Same as --order=listed.
+        [harmless, clears "order"]
+        #[arg(long, alias = "nosorting", conflicts_with = "order", help_heading = "Execution")]
         pub no_sorting: bool,
 
         /// Stop the run after this many seconds. The summary counts the tests that did not run.
@@ -139,6 +146,11 @@ options! {
         /// What to do if the engine, its libraries or its snapshots change during the run [default: stop].
         [harmless] #[arg(long, value_name = "stop|allow", help_heading = "Execution")]
         pub changing_inputs: Option<ChangingInputs>,
+
+        /// Show native stacks of the first N unexpected crashes and hangs on each machine, using gdb, eu-stack or
+        /// lldb. A test that crashed runs once more for that; 0 turns it off [default: 5].
+        [harmless] #[arg(long, value_name = "N", help_heading = heading::OUTPUT)]
+        pub stacks: Option<u32>,
 
         /// Rerun tests with unexpected outcomes up to N times. Tests that then pass are flaky [default: 0].
         [harmless] #[arg(long, value_name = "N", help_heading = heading::REPEATS)]
@@ -252,8 +264,8 @@ options! {
         [harmless, clears "quiet"] #[arg(long, help_heading = heading::OUTPUT)]
         pub no_quiet: bool,
 
-        /// Which tests' output to show. Without this option, a terminal gets only the first 30 failures in full
-        /// [default: failed].
+        /// Which tests' output to show. Without this option, only the first 30 failures and three of each cause are
+        /// shown in full [default: failed].
         [harmless] #[arg(long, value_name = "failed|all|passed|none", help_heading = heading::OUTPUT)]
         pub show_output: Option<ShowOutput>,
 
@@ -534,7 +546,28 @@ pub enum Progress {
     None,
 }
 
+/// The order in which tests start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum Order {
+    /// Tests that failed last time, new and edited tests, tests related to the change, and then the longest.
+    Likely,
+    /// The longest first, by the history.
+    Longest,
+    /// The order in which tests are found.
+    Listed,
+}
+
 impl Settings {
+    /// Returns the order in which tests start.
+    pub fn order(&self) -> Order {
+        if self.no_sorting {
+            return Order::Listed;
+        }
+        self.order.unwrap_or(Order::Likely)
+    }
+
     /// Checks for contradictions and invalid values.
     ///
     /// # Errors

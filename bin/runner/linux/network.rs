@@ -11,7 +11,7 @@ use flotilla_cluster::daemon_client::{
 use flotilla_cluster::peers::PeersOptions;
 use flotilla_cluster::proxy::{PeerNames, Reach, Target};
 use flotilla_execution::pool::Permits;
-use flotilla_history::DurationEstimates;
+use flotilla_history::KnownResults;
 use flotilla_messages::packet::{Elsewhere, Engine, Native};
 use flotilla_messages::port::local::{LinkView, PeerView, Question, TestDuration};
 use flotilla_messages::port::work::WORK_PORT;
@@ -252,8 +252,17 @@ impl Network {
         Some(Box::new(ProgressReporter::new(daemon.clone(), root)))
     }
 
+    /// Returns a guess at the number of slots that peers will add to the run.
+    pub fn expected_slots(&self) -> usize {
+        /// As the scheduler assumes of a peer that has not joined yet.
+        const SLOTS_PER_PEER: usize = 16;
+        self.peers
+            .as_ref()
+            .map_or(0, |peers| peers.peers.len() * SLOTS_PER_PEER)
+    }
+
     /// Asks the daemon how long tests take, if this tree's history has no durations. Waits for at most 50 ms.
-    async fn learn(&self, known: &DurationEstimates, configuration: &str) {
+    async fn learn(&self, known: &KnownResults, configuration: &str) {
         let Some((daemon, _)) = &self.daemon else {
             return;
         };

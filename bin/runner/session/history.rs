@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use flotilla_history::{
-    DatabaseError, DurationEstimates, EngineFiles, HistoryReader, HistoryWriter, Kept, UnrunTest,
+    DatabaseError, EngineFiles, HistoryReader, HistoryWriter, Kept, KnownResults, UnrunTest,
 };
 use flotilla_messages::hash::{Fnv, hash};
 use flotilla_messages::port::local::MAX_TEXT_LENGTH;
@@ -24,7 +24,7 @@ use crate::runner::config::settings::Settings;
 use crate::runner::session::recording::secrets;
 
 /// The name of the built-in shell in a description.
-const BUILTIN: &str = "built-in shell";
+pub const BUILTIN: &str = "built-in shell";
 /// How long a run waits at its end for its results to be written.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a run that ended early goes on to find the tests that it has not run.
@@ -72,7 +72,7 @@ impl History {
     }
 
     /// The tests' durations in earlier runs.
-    pub fn known(&self) -> DurationEstimates {
+    pub fn known(&self) -> KnownResults {
         self.writer.known()
     }
 

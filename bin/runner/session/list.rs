@@ -1,7 +1,7 @@
 //! `--list` and `--cat`: print the tests without running them.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt::Write as _;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
@@ -10,7 +10,8 @@ use std::thread;
 
 use flotilla_messages::name::typed;
 use flotilla_messages::{
-    Arg, Cases, Forecast, Judge, NodeJudge, ProcessSetup, RunHeader, Skip, TestCase, history_key,
+    Arg, CaseId, Cases, Forecast, Judge, NodeJudge, ProcessSetup, RunHeader, Skip, TestCase,
+    history_key,
 };
 use flotilla_report;
 use flotilla_report::printable::for_stdout;
@@ -179,6 +180,8 @@ pub struct Selected<'a> {
     pub keys: Option<&'a HashSet<u64>>,
     /// The variants to which tests are limited.
     pub names: &'a PrintedNames,
+    /// If given, the order of the tests that are not skipped. The others come last.
+    pub order: Option<&'a [CaseId]>,
 }
 
 /// Prints the tests.
@@ -200,7 +203,14 @@ pub fn tests(tree: &Products, format: ListFormat, selected: Selected<'_>) -> io:
         };
         listed.skipped.is_none() && keys.contains(&history_key(&id))
     };
-    let mut listing = tree.listing().filter(wanted);
+    let mut listing: Box<dyn Iterator<Item = Listed> + Send> =
+        Box::new(tree.listing().filter(wanted));
+    if let Some(order) = selected.order {
+        let places: HashMap<CaseId, usize> = order.iter().copied().zip(0..).collect();
+        let mut all: Vec<Listed> = listing.collect();
+        all.sort_by_cached_key(|listed| places.get(&listed.id).copied().unwrap_or(usize::MAX));
+        listing = Box::new(all.into_iter());
+    }
     match format {
         ListFormat::Text => {
             let mut line = String::new();

@@ -3,19 +3,25 @@
 //! [`main`] resolves the settings and creates a [`Session`], which opens the tree for each round and hands its tests to a
 //! [`Run`]. Until that has begun, [`Unstarted`] stands ready to write the reports if a signal or an error comes.
 
+pub mod baseline;
 pub mod debugger;
 pub mod history;
 pub mod list;
+mod order;
+mod page;
 pub mod recording;
 pub mod reporters;
 pub mod rounds;
 pub mod run;
 pub mod unstarted;
+mod watch;
 
+use std::cell::RefCell;
 use std::io;
 use std::sync::Arc;
 
-use flotilla_messages::{Cases, Entry, ExitCode, StopReason};
+use baseline::BaselineError;
+use flotilla_messages::{CaseId, Cases, Entry, ExitCode, StopReason};
 use flotilla_os::interrupts::InterruptWatch;
 use flotilla_os::{THREAD_LIMIT, is_about_thread_limit};
 use flotilla_report::Console;
@@ -26,19 +32,22 @@ use flotilla_suites::{
     TreeFeatures, Wanted,
 };
 use history::{History, LastRun};
+use order::{OrderFacts, OrderedCases};
 use recording::{EventLogs, check_events};
 use rounds::{Deadline, Round, SelectedCases};
 use run::{Asked, Run};
 use unstarted::Unstarted;
+use watch::WatchedFiles;
 
 use crate::runner::cli::selection::{self, PrintedNames};
 use crate::runner::cli::{Cli, node};
 use crate::runner::commands::{self, verify};
-use crate::runner::config::settings::{self, ListFormat, OnMissing, Settings};
+use crate::runner::config::settings::{self, ListFormat, OnMissing, Order, Settings};
 use crate::runner::config::{self};
 use crate::runner::error::AppError;
 use crate::runner::linux::{self, Request};
-use crate::runner::tree::git::Git;
+use crate::runner::tree::change::Change;
+use crate::runner::tree::git::{Git, repository_of};
 use crate::runner::tree::left_out::{self, Lacking};
 use crate::runner::tree::root::TreeRoot;
 use crate::runner::tree::{self, describe, open, options_of_run};
@@ -46,7 +55,16 @@ use crate::runner::tree::{self, describe, open, options_of_run};
 /// Runs the command line. Returns the exit code.
 pub fn main(mut cli: Cli) -> ExitCode {
     let shell = cli.settings.shell.clone();
-    let logs = match EventLogs::new(cli.control.events.as_deref()) {
+    // This comes first, since a run that fails to start writes its page too.
+    if let Some(Err(error)) = cli
+        .control
+        .html
+        .as_deref()
+        .map(commands::runs::check_output)
+    {
+        return fail(&error);
+    }
+    let logs = match EventLogs::new(&cli.control) {
         Ok(logs) => logs,
         Err(error) => return fail(&error.into()),
     };
@@ -95,7 +113,9 @@ fn configure(cli: &mut Cli, unstarted: &mut Unstarted) -> Result<(TreeRoot, Sett
     let root = tree::locate(cli.root.as_deref(), cli.settings.test_root.is_some())?;
     unstarted.enter(&root);
     let notes = cli.node.notes(&cli.settings, &root);
-    let has_two_orders = cli.settings.no_sorting && cli.shuffle.is_some();
+    let has_two_orders =
+        (cli.settings.no_sorting || cli.settings.order.is_some()) && cli.shuffle.is_some();
+    cli.has_order = cli.settings.order.is_some();
     let settings = config::resolve(cli, &root)?;
     let root = tree::tree_root(&root, cli, &settings)?;
     unstarted.configure(&settings, &root);
@@ -163,8 +183,10 @@ fn execute(
         root,
         chosen,
         purpose,
+        watched: RefCell::default(),
     };
     let signals = match &session.purpose {
+        Purpose::Run(signals, logs) if cli.control.watch => return session.watch(signals, logs),
         Purpose::Run(signals, _) if cli.control.until_fail => signals,
         _ => {
             return session.round(Round {
@@ -209,6 +231,17 @@ fn purpose(
         check_events(path, &left_out::test_root(root, settings))
             .map_err(|reason| AppError::WrongOutput(path.clone(), reason))?;
     }
+    if cli.control.baseline.is_some() && settings.sandbox {
+        return Err(BaselineError::Conflict("--sandbox").into());
+    }
+    if cli.control.baseline.is_some() && settings.local_jobs == Some(0) {
+        return Err(BaselineError::Conflict("--local-jobs=0").into());
+    }
+    if cli.control.baseline_ok
+        && (settings.write_expectations.is_some() || cli.special.regenerate_expected_files)
+    {
+        return Err(BaselineError::Writes.into());
+    }
     node::prepare_temp_dir(settings, root)?;
     if cli.control.until_fail {
         settings.exit_after_n_failures.get_or_insert(1);
@@ -226,9 +259,106 @@ struct Session<'a> {
     root: &'a TreeRoot,
     chosen: Chosen,
     purpose: Purpose,
+    /// With `--watch`, the files of the last round that got as far as its tests.
+    watched: RefCell<WatchedFiles>,
 }
 
 impl Session<'_> {
+    /// Runs the tests, and again after each change, until a signal comes.
+    fn watch(&self, signals: &InterruptWatch, logs: &EventLogs) -> Result<ExitCode, AppError> {
+        loop {
+            let deadline = Deadline::after(self.settings.total_timeout_sec);
+            match self.round(Round {
+                number: 1,
+                deadline,
+            }) {
+                Ok(code @ (ExitCode::Interrupted | ExitCode::Terminated)) => return Ok(code),
+                Ok(_) => {}
+                Err(error) if self.watched.borrow().is_empty() => return Err(error),
+                // The next build or edit may mend it.
+                Err(error) => notice!("runner: {error}"),
+            }
+
+            logs.keep_record();
+            // Between two runs, a signal must leave the reports of the last one as they are.
+            signals.disarm();
+            let mut console = Console::monochrome();
+            console.line("Waiting for the engine or a test to change; Ctrl-C ends.");
+            let mut watched = self.watched.borrow_mut();
+            match watched.wait_for_change(signals) {
+                Ok(file) => {
+                    let file = file.strip_prefix(self.root).unwrap_or(file);
+                    console.line(&format!("\n{} has changed.", file.display()));
+                }
+                Err(reason) => return Ok(interrupt_exit_code(reason)),
+            }
+        }
+    }
+
+    /// Returns the change by which tests are ordered; `None` unless likely failures come first.
+    fn change(&self, tree: &Products) -> Result<Option<Change>, AppError> {
+        let Self {
+            cli,
+            settings,
+            root,
+            ..
+        } = self;
+        if settings.order() != Order::Likely
+            || tree.shuffle().is_some()
+            || tree.repeats().is_several()
+        {
+            if cli.control.changes.is_some() {
+                notice!(
+                    "runner: warning: --changes has no effect: likely failures do not come first in this run"
+                );
+            }
+            return Ok(None);
+        }
+        // The engine may be built in another repository than that of the tests. Confined, git sees only the tree.
+        let engine = match tree.descriptions().first() {
+            Some(first) if !root.is_confined() => root.join(&first.main_engine).canonicalize().ok(),
+            _ => None,
+        };
+        let repository = engine
+            .as_deref()
+            .and_then(repository_of)
+            .or_else(|| repository_of(root));
+        let git = Git::new(root, settings);
+        let change = match (&cli.control.changes, repository) {
+            (Some(name), _) => Change::named(name, &git, repository.unwrap_or(root))?,
+            (None, Some(repository)) if !cli.untrusted_tree => {
+                Change::latest(git, repository, &left_out::test_root(root, settings))
+            }
+            (None, _) => Change::default(),
+        };
+        Ok(Some(change))
+    }
+
+    /// Returns the tests in the order in which a run would start them, if the command line asks for that.
+    fn order_of_starts(&self, tree: &Arc<Products>) -> Result<Option<Vec<CaseId>>, AppError> {
+        let Self {
+            cli,
+            settings,
+            root,
+            ..
+        } = self;
+        if !cli.has_order || settings.order() == Order::Listed || tree.repeats().is_several() {
+            return Ok(None);
+        }
+        let mut history = None;
+        if !settings.no_history {
+            history = History::open(tree, root, settings);
+        }
+        let facts = OrderFacts {
+            known: history.as_ref().map(History::known),
+            change: self.change(tree)?,
+            slots: run::wanted_slots(settings.jobs).get(),
+            is_hurried: false,
+        };
+        let ordered = OrderedCases::new(Arc::clone(tree), Arc::clone(tree) as _, facts);
+        Ok(Some(ordered.entries().map(|entry| entry.id).collect()))
+    }
+
     /// Lists the tests, or runs them once. Each round opens the tree again, so that it has its own seed and sees what
     /// changed meanwhile.
     fn round(&self, round: Round) -> Result<ExitCode, AppError> {
@@ -272,6 +402,7 @@ impl Session<'_> {
         match purpose {
             Purpose::Look => {
                 let keys = rerun.as_ref().map(LastRun::keys);
+                let order = self.order_of_starts(&tree)?;
                 look(
                     cli,
                     &tree,
@@ -279,6 +410,7 @@ impl Session<'_> {
                     list::Selected {
                         keys: keys.as_ref(),
                         names: &names,
+                        order: order.as_deref(),
                     },
                 )
             }
@@ -289,6 +421,16 @@ impl Session<'_> {
             }
             Purpose::Run(signals, logs) => {
                 let cases = runnable(names)?;
+                if cli.control.watch {
+                    self.watched
+                        .replace(WatchedFiles::from_run(&tree, &*cases, root));
+                }
+                let baseline = cli
+                    .control
+                    .baseline
+                    .as_ref()
+                    .map(|path| baseline::find(path, cli.control.baseline_ok, &tree))
+                    .transpose()?;
                 let settings = &run::with_quiet(settings, &tree, round.is_first());
                 let run = Run {
                     cli,
@@ -299,6 +441,8 @@ impl Session<'_> {
                     cases,
                     selection,
                     round,
+                    change: self.change(&tree)?,
+                    baseline,
                     history,
                 };
                 actix_rt::System::new().block_on(run.execute(signals.clone(), logs))

@@ -9,7 +9,7 @@ use std::ffi::OsString;
 use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use flotilla_messages::{CaseId, Cases};
 use flotilla_os::stdio::{names_stream, take_stdout};
@@ -19,7 +19,9 @@ use flotilla_report::record::{
 use flotilla_report::{FailedFiles, ReportError, ReportFiles};
 use flotilla_suites::{Labels, Products, has_suite};
 
+use crate::runner::cli::modes::Control;
 use crate::runner::config::settings::Settings;
+use crate::runner::session::page::{self, Page};
 use crate::runner::session::reporters::interrupted;
 use crate::runner::tree::environment::SANITIZER_OPTIONS;
 use crate::runner::tree::git::checked_out;
@@ -36,14 +38,19 @@ struct LogPlaces {
     opened: Option<File>,
     /// The record of the round before.
     previous: Option<(RecordStore, u64)>,
+    /// The file of the HTML report, if one is wanted.
+    page: Option<PathBuf>,
+    /// Whether a browser is still to be opened for it. Later rounds only write it again.
+    opens_page: bool,
 }
 
 impl EventLogs {
-    /// Prepares for this value of `--events`. With `-`, whatever else is printed goes to standard error from now on.
+    /// Prepares for `--events` and `--html`. With `--events -`, whatever else is printed goes to standard error from now on.
     ///
     /// # Errors
     /// No descriptor is left.
-    pub fn new(events: Option<&Path>) -> Result<Self, ReportError> {
+    pub fn new(control: &Control) -> Result<Self, ReportError> {
+        let events = control.events.as_deref();
         let dash = events.filter(|path| path.as_os_str() == "-");
         let opened = dash
             .map(|dash| take_stdout().map_err(|error| ReportError::new(dash, error)))
@@ -52,16 +59,27 @@ impl EventLogs {
             events: events.map(Into::into),
             opened,
             previous: None,
+            page: page::path(control),
+            opens_page: control.open,
         }))))
+    }
+
+    fn places(&self) -> MutexGuard<'_, LogPlaces> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Keeps the record of the last run, which the next one would otherwise replace.
+    pub fn keep_record(&self) {
+        self.places().previous = None;
     }
 
     /// Starts the log of a run, with a record in `store` if that is possible.
     ///
     /// # Errors
-    /// The file of `--events` cannot be written.
+    /// The file of `--events` or `--html` cannot be written.
     pub fn start(
         &self,
-        store: Option<RecordStore>,
+        mut store: Option<RecordStore>,
         files: &mut ReportFiles,
         encoder: &dyn Fn() -> Encoder,
     ) -> Result<Recording, ReportError> {
@@ -69,7 +87,14 @@ impl EventLogs {
             events: path,
             opened,
             previous,
-        } = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            page,
+            opens_page,
+        } = &mut *self.places();
+        let opens = std::mem::take(opens_page);
+        let page = page
+            .as_ref()
+            .map(|path| Page::new(path, opens, files, &mut store))
+            .transpose()?;
         let events = path
             .as_ref()
             .map(|path| files.lasting_log(path, opened))
@@ -102,6 +127,7 @@ impl EventLogs {
             record,
             why_unrecorded,
             has_events: path.is_some(),
+            page,
         })
     }
 }
@@ -141,11 +167,21 @@ pub struct Recording {
     pub why_unrecorded: Option<String>,
     record: Option<(RecordStore, u64)>,
     has_events: bool,
+    page: Option<Page>,
 }
 
 impl Recording {
-    /// Waits until the log is written, or for a signal. Returns false if the file of `--events` is incomplete.
-    pub async fn finish(&mut self) -> bool {
+    /// Waits until the log is written, or for a signal, and then writes the page, which is one of `files`. Returns false if
+    /// that or the file of `--events` is incomplete.
+    pub async fn finish(&mut self, files: &ReportFiles) -> bool {
+        let is_logged = self.finish_log().await;
+        let Some(page) = self.page.take() else {
+            return is_logged;
+        };
+        page.write(self.record.as_ref()) && files.finish(interrupted()).await && is_logged
+    }
+
+    async fn finish_log(&mut self) -> bool {
         let Some(writer) = self.writer.take() else {
             return true;
         };

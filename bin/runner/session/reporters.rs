@@ -20,8 +20,10 @@ use flotilla_suites::{Products, Repeats as Repeating, proposed};
 use crate::runner::cli::modes::{Control, Special};
 use crate::runner::config::settings::{Progress, Settings, ShowOutput};
 
-/// The number of failures that are shown in full on a terminal, unless --show-output is given.
-const MAX_ON_TERMINAL: usize = 30;
+/// The number of failures that are all shown in full, unless --show-output is given.
+const MAX_IN_FULL: usize = 30;
+/// After these, a failure is shown in full unless this many with the same cause were.
+const MAX_PER_CAUSE: usize = 3;
 
 /// A list of reporters that is being put together. They see each event in the order in which they were added.
 pub struct Reporters<'a> {
@@ -325,14 +327,23 @@ pub fn keys(settings: &Settings, special: &Special, verbose: bool) -> TypedKeys 
 /// Whose output is shown, and how many failures in full.
 pub fn shown(settings: &Settings, repeats: Repeating) -> (ShownOutput, Reported) {
     let shown = settings.show_output.unwrap_or(ShowOutput::Failed);
-    let limited = settings.show_output.is_none() && io::stdout().is_terminal();
-    let most = if limited { MAX_ON_TERMINAL } else { usize::MAX };
+    let is_own_style = matches!(
+        settings.progress,
+        None | Some(Progress::Bar | Progress::Plain | Progress::None)
+    );
+    let up_to = |limit| Reported::new(repeats.is_several(), limit);
+    let reported = match settings.show_output {
+        None if is_own_style => up_to(MAX_IN_FULL).with_per_cause(MAX_PER_CAUSE),
+        // Programs read the styles of V8 and Node, and expect each failure there.
+        None if io::stdout().is_terminal() => up_to(MAX_IN_FULL),
+        _ => up_to(usize::MAX),
+    };
     (
         ShownOutput {
             failed: shown.includes_failed(),
             passed: shown.includes_passed(),
         },
-        Reported::new(repeats.is_several(), most),
+        reported,
     )
 }
 
@@ -346,6 +357,7 @@ pub fn discard_old(settings: &Settings, control: &Control, root: &ReadRoot) {
         &control.flakiness_results,
         &settings.logfile,
         &settings.junitout,
+        &control.html,
     ];
     for path in results.into_iter().flatten().filter(|path| path.is_file()) {
         if let Ok(file) = files.file(path) {

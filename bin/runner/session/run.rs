@@ -2,13 +2,13 @@
 
 use std::ffi::OsString;
 use std::num::{NonZeroU64, NonZeroUsize};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_actors::{RunOptions, StopSource, drive};
 use flotilla_messages::{
-    BuildHeader, Cases, Event, EventKind, ExecSettings, ExitCode, Forecast, OutputViewer, Program,
-    Reporter, Rounds, RunHeader, Warmth,
+    Baseline, BuildHeader, Cases, Event, EventKind, ExecSettings, ExitCode, Forecast, OutputViewer,
+    Program, Reporter, Rounds, RunHeader, Warmth,
 };
 use flotilla_os::ReadRoot;
 use flotilla_os::interrupts::InterruptWatch;
@@ -28,13 +28,15 @@ use crate::helper_process;
 use crate::runner::cli::modes::{ChangingInputs, Flaky};
 use crate::runner::cli::{Cli, node};
 use crate::runner::config::cache_directory;
-use crate::runner::config::settings::{Confirm, Progress, Settings};
+use crate::runner::config::settings::{Confirm, Order, Progress, Settings};
 use crate::runner::error::AppError;
 use crate::runner::linux::{self, Network, Request};
 use crate::runner::session::history::{self, History, programs};
+use crate::runner::session::order::{OrderFacts, OrderedCases};
 use crate::runner::session::recording::{self, EventLogs, TreeFacts};
 use crate::runner::session::reporters::{self, Reporters};
 use crate::runner::session::rounds::Round;
+use crate::runner::tree::change::Change;
 use crate::runner::tree::environment::{self, library_path};
 use crate::runner::tree::left_out::{self, LeftOut};
 use crate::runner::tree::root::TreeRoot;
@@ -43,6 +45,9 @@ use crate::runner::tree::root::TreeRoot;
 pub const MAX_FAILURES: u64 = 100;
 /// The default number of failed tests above which none is rerun, as in V8.
 const MAX_RERUN: u64 = 100;
+
+/// The default number of crashes and hangs whose stacks are shown.
+const DEFAULT_STACKS: u32 = 5;
 
 /// A run that is about to start.
 pub struct Run<'a> {
@@ -62,6 +67,10 @@ pub struct Run<'a> {
     pub selection: String,
     /// Which round of its command the run is.
     pub round: Round,
+    /// The change that the tests are ordered by; `None` unless the order is `likely`.
+    pub change: Option<Change>,
+    /// The build with which failures are compared.
+    pub baseline: Option<Baseline>,
     /// The history, unless none is kept.
     pub history: Option<History>,
 }
@@ -72,7 +81,7 @@ impl Run<'_> {
     /// # Errors
     /// The run could not start, or broke off.
     pub async fn execute(
-        self,
+        mut self,
         signals: InterruptWatch,
         logs: &EventLogs,
     ) -> Result<ExitCode, AppError> {
@@ -114,6 +123,15 @@ impl Run<'_> {
             None
         };
         network.join(&request, self.history.as_ref()).await?;
+        if !self.keeps_order() {
+            let facts = OrderFacts {
+                known: self.history.as_ref().map(History::known),
+                change: self.change.take(),
+                slots: slots + network.expected_slots(),
+                is_hurried: true,
+            };
+            self.cases = Arc::new(OrderedCases::new(Arc::clone(tree), self.cases, facts));
+        }
 
         // Who hears of them. The log comes after the reporters that write the files of failed tests, which it names.
         let mut files = ReportFiles::for_tree(root);
@@ -147,7 +165,7 @@ impl Run<'_> {
 
         let all_written = files.finish(reporters::interrupted()).await;
         let is_history_sound = close_history(self.history, network).await;
-        let all_logged = recording.finish().await;
+        let all_logged = recording.finish(&files).await;
         // The history and the record share a directory and a disk, so one message is enough.
         if is_history_sound && let Some(why) = recording.why_unrecorded {
             notice!("runner: {why}");
@@ -162,6 +180,11 @@ impl Run<'_> {
         } else {
             ExitCode::Broken
         })
+    }
+
+    /// Whether tests start in the order in which the tree lists them.
+    fn keeps_order(&self) -> bool {
+        self.settings.order() == Order::Listed || self.tree.shuffle().is_some()
     }
 
     /// Returns how to run the failed tests again. Only the history can tell which they were.
@@ -346,6 +369,8 @@ fn options(
         writes_expected: special.regenerate_expected_files,
         max_heavy: max_heavy.try_into().unwrap_or(u16::MAX),
         trials: tree.trials(),
+        stacks: settings.stacks.unwrap_or(DEFAULT_STACKS),
+        baseline: run.baseline.clone(),
     };
     let max_failures = if tree.limits_failures() {
         MAX_FAILURES
@@ -390,7 +415,7 @@ fn options(
         },
         omissions: left_out::omissions(tree, settings),
         total_timeout: run.round.deadline.left(),
-        unsorted: settings.no_sorting || tree.shuffle().is_some(),
+        unsorted: run.keeps_order(),
         history: run.history.as_ref().map(History::known),
         keys: reporters::keys(settings, special, cli.verbose),
         viewer: special
@@ -408,19 +433,24 @@ fn options(
     }
 }
 
-/// The engines that must not change under the run.
-fn watch(run: &Run<'_>) -> WatchOptions {
-    let descriptions = run.tree.descriptions();
+/// Returns the engines of these tests, apart from those that a setup command may build.
+pub fn fixed_engines(tree: &Products, root: &Path) -> Vec<PathBuf> {
+    let descriptions = tree.descriptions();
     let engines = descriptions
         .iter()
-        .flat_map(|one| programs(&one.engine, run.root))
+        .flat_map(|one| programs(&one.engine, root))
         .flatten();
     let may_be_built = |engine: &Path| {
-        let is_it = |program: &Program| matches!(program, Program::Shell(path) if engine == path.resolve(run.root));
-        engine.starts_with(run.root) && run.tree.programs_with_setup().any(is_it)
+        let is_it = |program: &Program| matches!(program, Program::Shell(path) if engine == path.resolve(root));
+        engine.starts_with(root) && tree.programs_with_setup().any(is_it)
     };
+    engines.filter(|engine| !may_be_built(engine)).collect()
+}
+
+/// The engines that must not change under the run.
+fn watch(run: &Run<'_>) -> WatchOptions {
     WatchOptions {
-        engines: engines.filter(|engine| !may_be_built(engine)).collect(),
+        engines: fixed_engines(run.tree, run.root),
         library_path: library_path(run.root),
         cache: run
             .settings

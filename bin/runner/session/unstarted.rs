@@ -205,7 +205,8 @@ impl Unstarted {
         // A misspelt name should not become the `last` run, unless it has replaced the reports of that one.
         let is_typo = end.conclusion().exit_code == ExitCode::Usage
             && files.is_empty()
-            && self.control.events.is_none();
+            && self.control.events.is_none()
+            && self.control.html.is_none();
         let store = || if is_typo { None } else { self.store() };
         let recording = match logs {
             Some(logs) => logs.start(store(), &mut files, &encoder),
@@ -239,7 +240,7 @@ impl Unstarted {
             let Ok(mut recording) = recording else {
                 return false;
             };
-            recording.finish().await && all_written && all_opened
+            recording.finish(&files).await && all_written && all_opened
         })
     }
 }

@@ -8,11 +8,14 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
-use flotilla_messages::{Exit, ListCommand, ListRunner};
+use flotilla_execution::listing::ListProcesses;
+use flotilla_messages::{ListCommand, ListRunner};
+use flotilla_os::ReadRoot;
+use flotilla_os::process::Launcher;
 
+use crate::helper_process;
 use crate::runner::config::settings::Settings;
 use crate::runner::linux::SandboxedCommands;
 use crate::runner::tree::root::TreeRoot;
@@ -40,8 +43,11 @@ const NO_COMMANDS: [&str; 5] = [
     "-c",
     "core.hooksPath=/dev/null",
 ];
-/// The time that a command has in the sandbox.
-const SANDBOX_TIMEOUT: Duration = Duration::from_secs(600);
+/// The number of bytes that a list of files may have.
+const MAX_LIST: usize = 1 << 28;
+
+/// The time that a command has by default.
+const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Why git cannot tell which files were changed.
 #[derive(Debug, thiserror::Error)]
@@ -54,6 +60,10 @@ pub enum GitError {
     FilterName(#[from] std::str::Utf8Error),
     #[error("cannot run git: {0}")]
     Start(#[source] Box<dyn std::error::Error + Send + Sync>),
+    #[error("git has not answered in time")]
+    TimedOut,
+    #[error("git has printed too much")]
+    TooLong,
     /// Git has failed, with this first line.
     #[error("git: {0}")]
     Failed(String),
@@ -63,12 +73,90 @@ pub enum GitError {
 pub struct Git<'a> {
     root: &'a TreeRoot,
     settings: &'a Settings,
+    timeout: Duration,
 }
 
 impl<'a> Git<'a> {
     /// With `--sandbox` or `--untrusted-tree`, git reads the tree's files in the sandbox.
     pub fn new(root: &'a TreeRoot, settings: &'a Settings) -> Self {
-        Self { root, settings }
+        Self {
+            root,
+            settings,
+            timeout: TIMEOUT,
+        }
+    }
+
+    /// Sets the time that each command of git has.
+    #[must_use]
+    pub fn with_timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
+    }
+
+    /// Returns the unified diff between two revisions of the repository of `dir`, or between one and the working tree.
+    ///
+    /// # Errors
+    /// Why git cannot tell; [`GitError::TooLong`] if the diff has more than `max_bytes`.
+    pub fn diff(
+        &self,
+        dir: &Path,
+        revisions: &[&str],
+        max_bytes: usize,
+    ) -> Result<Vec<u8>, GitError> {
+        if revisions.iter().any(|revision| revision.starts_with('-')) {
+            return Err(GitError::Option);
+        }
+        let (mut session, top) = self.session(dir)?;
+        let env = session.without_filters(&top)?;
+        let options = [
+            "diff",
+            "--unified=0",
+            "--no-color",
+            "--no-ext-diff",
+            "--no-textconv",
+            "--ignore-submodules=all",
+            "--src-prefix=a/",
+            "--dst-prefix=b/",
+        ];
+        session.max_output = max_bytes;
+        session.run_with(&top, &[&options, revisions, &["--"]].concat(), env)
+    }
+
+    /// Returns the absolute paths of the files below `dir` that are neither tracked nor ignored.
+    ///
+    /// # Errors
+    /// Why git cannot tell.
+    pub fn untracked(&self, dir: &Path) -> Result<Vec<PathBuf>, GitError> {
+        let (session, _) = self.session(dir)?;
+        Ok(paths(dir, &session.run(dir, &UNTRACKED)?).collect())
+    }
+
+    /// Prepares for commands in the repository of `dir`, and returns its top as well.
+    fn session(&self, dir: &Path) -> Result<(GitSession, PathBuf), GitError> {
+        let program = std::env::current_exe().map_err(|error| GitError::Start(error.into()))?;
+        let launcher = Launcher::new(ReadRoot::clone(self.root), std::env::vars_os().collect());
+        let mut session = GitSession {
+            runner: Box::new(ListProcesses::new(
+                launcher,
+                helper_process::reaper_command(&program),
+            )),
+            timeout: self.timeout,
+            max_output: MAX_LIST,
+        };
+
+        let top = session.path(dir, "--show-toplevel")?;
+        if self.root.is_confined() {
+            let mut sandbox = SandboxedCommands::new(self.root, self.settings);
+            // The tree may be a part of a repository, or a worktree.
+            let above =
+                Some(top.clone()).filter(|top| self.root.starts_with(top) && is_repository(top));
+            let whole = above
+                .into_iter()
+                .chain([session.path(dir, "--git-common-dir")?]);
+            sandbox.let_read(whole.filter(|path| !path.starts_with(self.root)).collect());
+            session.runner = Box::new(sandbox);
+        }
+
+        Ok((session, top))
     }
 
     /// Returns the absolute paths of the files in the tree's repository that differ from those of a revision, including
@@ -84,19 +172,7 @@ impl<'a> Git<'a> {
         if revision.starts_with('-') {
             return Err(GitError::Option);
         }
-        let mut session = GitSession { sandbox: None };
-        let top = session.path(self.root, "--show-toplevel")?;
-        if self.root.is_confined() {
-            let mut sandbox = SandboxedCommands::new(self.root, self.settings);
-            // The tree may be a part of a repository, or a worktree.
-            let above =
-                Some(top.clone()).filter(|top| self.root.starts_with(top) && is_repository(top));
-            let whole = above
-                .into_iter()
-                .chain([session.path(self.root, "--git-common-dir")?]);
-            sandbox.let_read(whole.filter(|path| !path.starts_with(self.root)).collect());
-            session.sandbox = Some(sandbox);
-        }
+        let (session, top) = self.session(self.root)?;
         let named = session.run(self.root, &["rev-parse", "--revs-only", revision])?;
         if named.starts_with(b"^") || named.trim_ascii_end().contains(&b'\n') {
             return Err(GitError::Range(revision.into()));
@@ -116,7 +192,10 @@ impl<'a> Git<'a> {
 
 /// Where git runs.
 struct GitSession {
-    sandbox: Option<SandboxedCommands>,
+    runner: Box<dyn ListRunner>,
+    timeout: Duration,
+    /// The number of bytes that a command may print.
+    max_output: usize,
 }
 
 impl GitSession {
@@ -243,40 +322,23 @@ impl GitSession {
             argv,
             env,
             unset_env,
-            timeout: SANDBOX_TIMEOUT,
-            max_output: 1 << 28,
+            timeout: self.timeout,
+            max_output: self.max_output,
         };
-        let (has_succeeded, stdout, stderr) = match &self.sandbox {
-            Some(sandbox) => {
-                let output = sandbox.run(&command).map_err(GitError::Start)?;
-                (
-                    output.exit == Exit::Code(0) && !output.too_long,
-                    output.stdout,
-                    output.stderr,
-                )
-            }
-            None => run_here(&command).map_err(|error| GitError::Start(error.into()))?,
-        };
-        if has_succeeded {
-            return Ok(stdout);
+        let output = self.runner.run(&command).map_err(GitError::Start)?;
+        if output.too_long {
+            return Err(GitError::TooLong);
         }
-        let said = String::from_utf8_lossy(&stderr);
+        if output.timed_out {
+            return Err(GitError::TimedOut);
+        }
+        if output.exit.success() {
+            return Ok(output.stdout);
+        }
+        let said = String::from_utf8_lossy(&output.stderr);
         let first = said.lines().next().unwrap_or("it failed without a message");
         Err(GitError::Failed(first.trim_start_matches("fatal: ").into()))
     }
-}
-
-/// Returns whether the command succeeded, with its standard output and standard error.
-fn run_here(command: &ListCommand) -> std::io::Result<(bool, Vec<u8>, Vec<u8>)> {
-    let mut git = Command::new("git");
-    for variable in &command.unset_env {
-        git.env_remove(variable);
-    }
-    let output = git
-        .args(command.argv.iter().skip(1))
-        .envs(&command.env)
-        .output()?;
-    Ok((output.status.success(), output.stdout, output.stderr))
 }
 
 /// Returns the options that lead to the repository of `dir`, if only variables do. The hook of a bare repository may name
@@ -298,6 +360,11 @@ fn named_repository(dir: &Path) -> Option<[OsString; 4]> {
             top.into(),
         ]
     })
+}
+
+/// Returns the top of the repository that has this file or directory, if one does.
+pub fn repository_of(path: &Path) -> Option<&Path> {
+    path.ancestors().find(|dir| is_repository(dir))
 }
 
 fn is_repository(path: &Path) -> bool {
@@ -322,7 +389,7 @@ const MAX_BYTES: u64 = 1 << 20;
 
 /// Returns the commit of the checkout that `root` is in. `None` if there is none, or its references are in a reftable.
 pub fn checked_out(root: &Path) -> Option<String> {
-    let top = root.ancestors().find(|dir| dir.join(".git").exists())?;
+    let top = repository_of(root)?;
     // In a worktree or a submodule, .git is a file.
     let git = match lines(&top.join(".git")).next() {
         Some(link) => top.join(link.strip_prefix("gitdir: ")?),

@@ -3,6 +3,7 @@
 //! A tree decides which programs run. Whoever can write to a directory above the current one, such as `/tmp`, can make it
 //! look like a root (as in git's CVE-2022-24765), so a tree that was found, not named, must be the user's own.
 
+pub mod change;
 pub mod environment;
 pub mod git;
 pub mod left_out;
@@ -33,7 +34,7 @@ use crate::helper_process::reaper_command;
 use crate::runner::cli::builds::{self, Choice};
 use crate::runner::cli::{Cli, node};
 use crate::runner::config::BUILTIN;
-use crate::runner::config::settings::{self, Settings};
+use crate::runner::config::settings::{self, Order, Settings};
 use crate::runner::error::AppError;
 use crate::runner::linux::SandboxedCommands;
 use crate::runner::session::history;
@@ -210,7 +211,7 @@ pub fn options(root: &ReadRoot, settings: &Settings, tests: Vec<String>) -> Opti
         slow_tests: filter(settings.slow_tests),
         pass_fail_tests: filter(settings.pass_fail_tests),
         run_skipped: settings.run_skipped,
-        no_sorting: settings.no_sorting,
+        no_sorting: settings.order() == Order::Listed,
         no_harness: settings.no_harness,
         isolates: settings.isolates,
         gc_stress: settings.gc_stress,

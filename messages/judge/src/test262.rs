@@ -192,6 +192,9 @@ pub(super) fn failure<'t>(
         (Some(Negative { kind, .. }), None) => Some(format!(
             "expected a {kind}, but the output reports no error ({ended})"
         )),
+        (None, Some(found)) if matches!(exit, Exit::Code(_)) => {
+            Some(format!("uncaught {}", shortened(&found.line)))
+        }
         (None, Some(found)) => Some(format!("uncaught {} ({ended})", shortened(&found.line))),
         (None, None) => Some(ended),
     })
@@ -325,7 +328,7 @@ mod tests {
         assert_eq!(why("", "Uncaught TypeError\n", 0, None), None);
         assert_eq!(
             why("Uncaught TypeError: no\n", "", 1, None).unwrap(),
-            "uncaught TypeError: no (ended with exit code 1)"
+            "uncaught TypeError: no"
         );
         assert_eq!(why("", "", 3, None).unwrap(), "ended with exit code 3");
     }
@@ -507,7 +510,7 @@ mod tests {
         };
         assert_eq!(failure(&output, Some(&negative), false, &hermes), None);
         let why = failure(&output, None, false, &hermes).unwrap();
-        assert_eq!(why, "uncaught error: ';' expected (ended with exit code 2)");
+        assert_eq!(why, "uncaught error: ';' expected");
     }
 
     #[test]

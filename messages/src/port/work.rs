@@ -188,6 +188,10 @@ pub struct JudgedRun {
 
 /// How a lease ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "nearly every ending is the large variant"
+)]
 pub enum RemoteEnding {
     /// The process ran to its end and was judged.
     Judged(JudgedRun),

@@ -15,6 +15,8 @@ fn messages() -> Vec<WorkMessage> {
         detail: Some("strict".into()),
     };
     let case = TestCase {
+        reason_patterns: Vec::new(),
+        earlier_attempts: 0,
         name: name.clone(),
         id: "mjsunit/a/b".into(),
         prefix: vec!["nice".into()],

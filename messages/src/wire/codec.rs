@@ -189,6 +189,8 @@ mod tests {
 
     fn case() -> TestCase {
         TestCase {
+            reason_patterns: Vec::new(),
+            earlier_attempts: 0,
             name: TestName {
                 suite: "test262".into(),
                 name: "built-ins/Array/length".into(),

@@ -246,6 +246,7 @@ impl PreparedTest for CustomPrepared {
             env: self.env.clone(),
             unset_env: config.unset_env.clone(),
             expected_file,
+            reason_patterns: judge.reasons.clone(),
             slow,
             setup: suite.setup.clone().map(Box::new),
             random_seed: config.command.has(Hole::Seed).then_some(values.seed),

@@ -91,6 +91,8 @@ pub struct JudgeConfig {
     pub skip: SkipRule,
     /// True if a test fails that leaves processes behind.
     pub leaks_fail: bool,
+    /// Patterns that find the reason of a failure.
+    pub reasons: Vec<String>,
 }
 
 const FILES_HOLES: Allowed = &[
@@ -407,6 +409,7 @@ fn judge(text: &str, raw: RawJudge, holes: Allowed) -> Result<JudgeConfig, Probl
             stderr: expressions(&raw.skip_stderr)?,
         },
         leaks_fail: raw.leak == RawLeak::Fail,
+        reasons: expressions(&raw.reasons)?,
     })
 }
 

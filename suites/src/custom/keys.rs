@@ -130,6 +130,9 @@ pub struct RawJudge {
     pub skip_stdout: OneOrMany,
     /// Tests whose standard error matches any of these regular expressions count as skipped.
     pub skip_stderr: OneOrMany,
+    /// Regular expressions that find the reason of a failure in the output, with the groups `message`, `file` and
+    /// `line`. They change no verdict.
+    pub reasons: OneOrMany,
     /// What happens if a test leaves processes behind.
     pub leak: RawLeak,
 }

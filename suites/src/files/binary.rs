@@ -415,6 +415,6 @@ mod tests {
             "{long}"
         );
         assert_eq!(long.lines().count(), 21);
-        assert!(error(printed).starts_with("it ended with signal 9\n"));
+        assert!(error(printed).starts_with("it ended with signal 9 (SIGKILL)\n"));
     }
 }

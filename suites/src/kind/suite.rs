@@ -424,6 +424,8 @@ impl CaseContext<'_> {
         expectation: Expectation,
     ) -> TestCase {
         TestCase {
+            reason_patterns: Vec::new(),
+            earlier_attempts: 0,
             name: self.name,
             id: self.id,
             prefix: self.run.prefix.clone(),

@@ -233,6 +233,7 @@ impl<'a> Instance<'a> {
             serial: self.test.suite.kind.is_serial(),
             group: self.settings().test_group(),
             history_key: history_key(&self.stable_id()),
+            priority: None,
         }
     }
 

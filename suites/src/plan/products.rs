@@ -221,6 +221,17 @@ impl Products {
         tree.source(own)
     }
 
+    /// Reads a test's source if its words tell it from other tests. The tests of test262 quote the specification and
+    /// each other, while their paths say exactly what they test.
+    pub fn distinctive_source(&self, id: CaseId) -> Option<Vec<u8>> {
+        if self.instance(id)?.test.suite.name == "test262" {
+            return None;
+        }
+        self.source(id)
+            .inspect_err(|error| log::debug!("{error}"))
+            .ok()
+    }
+
     /// Returns the typed selectors that matched no test in any product.
     pub fn unmatched(&self) -> Vec<Unmatched> {
         let mut unmatched = self.first().unmatched();

@@ -164,6 +164,7 @@ mod tests {
             serial: false,
             group: None,
             history_key: mixed(id % 100),
+            priority: None,
         };
         (0..count).map(entry)
     }

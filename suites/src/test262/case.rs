@@ -367,6 +367,7 @@ impl PreparedTest for Test262Prepared {
         Ok(TestCase {
             warm: self.warm(&context, &judge),
             env: run.build.env.clone(),
+            reason_patterns: self.suite.host.reasons.clone(),
             recipe,
             ..context.into_case(
                 self.suite.program.clone(),

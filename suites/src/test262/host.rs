@@ -54,6 +54,8 @@ pub struct Host {
     module: Option<Goal>,
     /// How ordinary tests run in a warm engine, if they can.
     pub warm: Option<Goal>,
+    /// Patterns that find the reason of a failure.
+    pub reasons: Vec<String>,
     uncaught: Uncaught,
     can_block: bool,
     /// Each with its line.
@@ -86,6 +88,8 @@ struct HostFile {
     #[serde(default)]
     warm: Option<GoalFile>,
     error: String,
+    #[serde(default)]
+    reasons: Vec<String>,
     #[serde(default)]
     syntax_error: Option<PhaseSigns>,
     can_block: bool,
@@ -216,6 +220,16 @@ impl Host {
         };
         flotilla_judge::check_uncaught(&uncaught)
             .map_err(|error| content(name, &error.to_string()))?;
+        if let Some(why) = file
+            .reasons
+            .iter()
+            .find_map(|pattern| flotilla_judge::pattern_problem(pattern))
+        {
+            return Err(content(
+                name,
+                &format!("invalid regular expression in reasons: {why}"),
+            ));
+        }
         let script = Goal::read(&file.script).map_err(wrong)?;
         let raw = match &file.raw {
             Some(raw) => Goal::read(raw).map_err(wrong)?,
@@ -248,6 +262,7 @@ impl Host {
                 .transpose()
                 .map_err(wrong)?,
             script,
+            reasons: file.reasons,
             uncaught,
             can_block: file.can_block,
             left_out: file

@@ -63,6 +63,68 @@ fn look_at_all_views(browser: &mut Browser, name: &str) {
 
 #[test]
 #[ignore = "needs Chromium"]
+fn failures_are_grouped_by_cause_with_their_source_stacks_and_age() {
+    let Some(mut browser) = Browser::start() else {
+        return;
+    };
+    let tree = Fixture::with(&[("sum", "true"), ("hangs", "true")]);
+    for name in ["Temporal/add", "Temporal/until", "Temporal/with"] {
+        tree.test(
+            name,
+            "echo 'ReferenceError: Temporal is not defined\n    at x'; false",
+        );
+    }
+    tree.init_repository();
+    let args = ["--variants=default,stress", "-t1", "-j4", "--stacks=2"];
+    tree.run(&args);
+    let assertion = "echo \"$0:3: Failure: expected <3> found <4>\n\nStack: $(printf %0300d 0)\"";
+    tree.test(
+        "sum",
+        &format!("# The sum of two numbers.\n\n{assertion}\nfalse"),
+    );
+    tree.test("hangs", "sleep 1000");
+    tree.run(&args);
+    let browser = &mut browser;
+    open_report(browser, &tree, "");
+    assert_shows(
+        browser,
+        ".top",
+        &[&tree.git(&["rev-parse", "--short=10", "HEAD"])],
+    );
+    assert_shows(
+        browser,
+        ".causes a",
+        &["6", "FAIL: ReferenceError: Temporal is not defined"],
+    );
+    assert_eq!(browser.eval("document.querySelectorAll('.row').length"), 5);
+    assert_shows(browser, ".row", &["Temporal/add", "default | stress"]);
+    assert_shows(browser, ".details", &["Fails at least since run 1"]);
+
+    for (group, parts) in [
+        (2, ["Stacks", "sleep: sleeping"]),
+        (3, ["test/mjsunit/sum.js:3", "1  # The sum of"]),
+    ] {
+        browser.click(&format!(".causes a:nth-child({group})"));
+        browser.wait_for("document.querySelectorAll('.row').length == 1");
+        browser.wait_for(&format!(
+            "document.querySelector('select').value == '{group}'"
+        ));
+        assert_shows(browser, ".details", &parts);
+        assert_shows(
+            browser,
+            ".details",
+            &["Fails for the first time. Last passed in run 1"],
+        );
+        let is_too_wide =
+            "[...document.querySelectorAll('pre')].some((it) => it.scrollWidth > it.clientWidth)";
+        assert_eq!(browser.eval(is_too_wide), false);
+        browser.screenshot(&format!("report-cause-{group}"));
+    }
+    look_at_all_views(browser, "causes");
+}
+
+#[test]
+#[ignore = "needs Chromium"]
 fn failures_flaky_tests_and_changes_are_shown_and_reached_by_keys() {
     let Some(mut browser) = Browser::start() else {
         return;

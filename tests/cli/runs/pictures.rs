@@ -98,7 +98,8 @@ fn a_report_compares_with_the_last_run_of_the_same_command() {
     tree.run(&[]);
     let first_list = |args| report(&tree, args).0["changes"]["lists"][0][0].clone();
     assert_eq!(first_list(""), "newly failing");
-    assert_eq!(first_list("--against 2"), "new");
+    // Run 2 has not selected `a`, and `b` has failed there too.
+    assert_eq!(first_list("--against 2"), Value::Null);
     assert_eq!(first_list("1"), Value::Null);
     runner(&tree, "runs report --html r.html --against 9", 2);
 }

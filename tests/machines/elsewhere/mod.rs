@@ -26,6 +26,7 @@ fn command(root: &Path, home: &Path, args: &[&str]) -> Command {
     command.args(args).arg("--root").arg(root);
     command.args([
         "--no-history",
+        "--stacks=0",
         "--variants=default",
         "--random-seed=7",
         "--exit-after-n-failures=0",

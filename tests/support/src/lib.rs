@@ -17,6 +17,7 @@
 
 pub mod bridge;
 pub mod client;
+mod git;
 pub mod machine;
 pub mod node;
 pub mod runs;
@@ -194,6 +195,8 @@ impl Fixture {
             .env("FLOTILLA_HOME", self.path("no-home"))
             .env("XDG_CACHE_HOME", self.path("cache"))
             .env("XDG_CONFIG_HOME", self.path("no-config"))
+            // What a debugger prints differs between machines, and it would run crashing tests twice.
+            .env("FLOTILLA_RUNNER__STACKS", "0")
             // These tests may themselves run there.
             .env_remove("GITHUB_ACTIONS")
             .stdin(Stdio::null());

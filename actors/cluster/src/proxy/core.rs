@@ -652,6 +652,9 @@ fn lease_result(
             run.difference = run
                 .difference
                 .map(|text| untrusted_lines(text, MAX_DIFFERENCE + LONG));
+            if let Some(diagnosis) = &mut run.output.diagnosis {
+                diagnosis.distrust();
+            }
             run.output.left_behind.truncate(MAX_LEFT_BEHIND);
             for left in &mut run.output.left_behind {
                 left.name = untrusted_text(&left.name, NAME);

@@ -663,7 +663,8 @@ impl Session {
                 output, difference, ..
             }) => {
                 let difference = difference.as_ref().map_or(0, String::len);
-                output.stdout.bytes.len() + output.stderr.bytes.len() + difference
+                let diagnosis = output.diagnosis.as_ref().map_or(0, |it| it.size());
+                output.stdout.bytes.len() + output.stderr.bytes.len() + difference + diagnosis
             }
             RemoteEnding::Failed { reason, .. } | RemoteEnding::Unable { reason } => {
                 self.done.others += 1;

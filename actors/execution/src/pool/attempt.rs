@@ -1,18 +1,21 @@
 //! Runs one lease, from its case to its result.
 
+use std::cell::Cell;
 use std::error::Error;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use flotilla_judge::Judging;
+use flotilla_judge::{Judging, has_native_stack};
 use flotilla_messages::{
-    Judgement, Memory, Outcome, Output, SetupCommand, TestCase, WarmRun, Warmth,
+    Comparison, Judgement, Memory, Outcome, Output, SetupCommand, Stacks, TestCase, WarmRun, Warmth,
 };
 use flotilla_os::process::{
-    Ended, FORK_SERVER, Launch, Limits, LongReader, ProcessError, SerialLock, StopSwitch, Worker,
+    Ended, FORK_SERVER, Launch, Limits, LongReader, ProcessError, SerialLock, StopSwitch, Wiring,
+    Worker,
 };
 
+use super::baseline::{self, Turn};
 use super::client_paths::Rewriter;
 use super::control::{Control, Setup};
 use super::evidence::{RunEvidence, expected_output};
@@ -20,6 +23,7 @@ use super::permits::Permits;
 use super::prerequisites::SetupError;
 use super::residents::{FORKS_PER_SERVER, can_fork};
 use super::scratch_dir::{ScratchDir, ScratchError};
+use super::stacks::StackCollector;
 use super::surroundings::Surroundings;
 use crate::executor::{Failed, Judged, LeaseId, LeaseResult};
 
@@ -34,6 +38,11 @@ const MAX_WARM_OUTPUT: usize = 64 << 10;
 /// A test that takes longer in a warm engine runs in a process of its own. Without this limit, a
 /// hang would cost the test's time limit twice.
 const MAX_WARM_TIME: Duration = Duration::from_secs(10);
+
+/// The signals with which a program crashes. Others come from outside, so a stack would say nothing.
+const CRASH_SIGNALS: [&str; 7] = [
+    "SIGSEGV", "SIGBUS", "SIGILL", "SIGFPE", "SIGTRAP", "SIGABRT", "SIGSYS",
+];
 
 /// An output with its judgement; `None` if the test was stopped.
 type Ran = Option<(Output, Judgement)>;
@@ -184,11 +193,23 @@ impl<'a> Attempt<'a> {
             marker: &marker,
             orphans: setup.orphans.as_ref().map(|orphans| (orphans, self.lease)),
             wiring: surroundings.wiring(),
+            inspector: None,
         };
         let limits = limits(&case, setup);
         self.announce(&case);
-        let ran = self.run_process(&case, expected.as_deref(), launch, limits);
-        let (output, mut judgement) = match ran.and_then(|ran| surroundings.checked(ran)) {
+        let collector = StackCollector {
+            budget: &control.stacks,
+            launcher: &setup.launcher,
+            launch,
+            switch: self.switch,
+            of_hang: Cell::default(),
+        };
+        let mut inspected = launch;
+        if setup.exec.stacks > 0 && !case.expectation.allows(Outcome::Timeout) {
+            inspected.inspector = Some(&collector);
+        }
+        let ran = self.run_process(&case, expected.as_deref(), inspected, limits);
+        let (mut output, mut judgement) = match ran.and_then(|ran| surroundings.checked(ran)) {
             Ok(Some(ran)) => ran,
             Ok(None) => return LeaseResult::Withdrawn,
             Err(error) => {
@@ -211,8 +232,122 @@ impl<'a> Attempt<'a> {
             compiled: compiled.as_deref(),
             ..self.evidence(&case)
         };
+        if judgement.outcome != Outcome::Pass && !case.expectation.allows(judgement.outcome) {
+            let baseline = self.compare(&evidence, isolated, &output, &judgement);
+            let stacks = match baseline {
+                Some(Comparison::Excused) => None,
+                _ => self.stacks(&case, &collector, &output),
+            };
+            let diagnosis = output.diagnosis_mut();
+            diagnosis.baseline = baseline;
+            diagnosis.stacks = stacks;
+        }
         let run = evidence.complete(output, judgement);
         LeaseResult::from_run(case, run, unreadable)
+    }
+
+    /// Returns the stacks of a test that has hung or crashed, unless it has printed its own.
+    fn stacks(
+        &mut self,
+        case: &TestCase,
+        collector: &StackCollector<'_>,
+        output: &Output,
+    ) -> Option<Stacks> {
+        let mut stacks = if output.timed_out {
+            collector.of_hang.take()?
+        } else {
+            let signal = output.exit.signal_name()?;
+            // The debugger has no terminal to give to a test that needs one.
+            let can_rerun = !matches!(collector.launch.wiring, Wiring::Terminal(_));
+            let is_wanted = CRASH_SIGNALS.contains(&signal) && !has_native_stack(output);
+            if !(can_rerun && is_wanted && self.control.stacks.claim()) {
+                return None;
+            }
+            let script = self
+                .start_afresh(case)
+                .and_then(|_| self.scratch_dir.own_file("debugger"));
+            let script = script
+                .inspect_err(|error| log::warn!("no stacks: {error}"))
+                .ok()?;
+            collector.rerun_crash(signal, &script)
+        };
+        stacks.text = self.for_client(stacks.text);
+        Some(stacks)
+    }
+
+    /// Compares a failure with the baseline, if the run has one.
+    fn compare(
+        &mut self,
+        evidence: &RunEvidence<'_>,
+        isolated: bool,
+        output: &Output,
+        judgement: &Judgement,
+    ) -> Option<Comparison> {
+        let baseline = self.setup().exec.baseline.as_ref()?;
+        let turn = |output, judgement| Turn::from(&evidence.complete(output, judgement));
+        let failure = turn(output.clone(), judgement.clone());
+        baseline::compare(
+            baseline,
+            evidence.root,
+            evidence.case,
+            &failure,
+            |case| match self.run_again(case, evidence.expected, isolated) {
+                Ok(Some((output, judgement))) => turn(output, judgement),
+                Ok(None) => Turn::Stopped,
+                Err(error) => {
+                    log::info!("{} is not compared with the baseline: {error}", case.name);
+                    Turn::NotStarted
+                }
+            },
+        )
+    }
+
+    /// Prepares for another process of the test. What the last one has left, such as files and ports,
+    /// must not affect it, and a trial may have replaced the test's file. Returns that file's path.
+    fn start_afresh(&mut self, case: &TestCase) -> Result<Option<PathBuf>, ScratchError> {
+        self.scratch_dir.clear();
+        self.scratch_dir.for_test()?;
+        self.end_orphans();
+        self.compile(case)
+    }
+
+    /// Ends the processes of this lease that have outlived their parents.
+    fn end_orphans(&self) {
+        if let Some(orphans) = &self.setup().orphans {
+            orphans.test_ended(self.lease, &|other| other == self.lease);
+        }
+    }
+
+    /// Runs a test again after its attempt, without reporting it.
+    fn run_again(
+        &mut self,
+        case: &TestCase,
+        expected: Option<&[u8]>,
+        isolated: bool,
+    ) -> Result<Ran, Box<dyn Error>> {
+        if self.switch.is_raised() {
+            return Ok(None);
+        }
+        let setup = self.setup();
+        let compiled = self.start_afresh(case)?;
+        let surroundings = Surroundings::new(case, self.lease, isolated, setup, self.scratch_dir)?;
+        let argv = case.argv(setup.launcher.root(), &setup.builtin, compiled.as_deref());
+        let argv = surroundings.command(argv, setup);
+        let marker = setup.run.value(self.lease);
+        let launch = Launch {
+            orphans: setup.orphans.as_ref().map(|orphans| (orphans, self.lease)),
+            wiring: surroundings.wiring(),
+            ..Launch::plain(&argv, &surroundings.env, &case.unset_env, &marker)
+        };
+        let mut worker = Worker::new()?.unviewed();
+        let ran = until_judged(
+            setup,
+            case,
+            expected,
+            limits(case, setup),
+            &mut |limits, long| worker.run(&setup.launcher, launch, limits, long, self.switch),
+        )?;
+        Ok(surroundings.checked(ran)?)
     }
 
     /// Runs a setup command; `None` if it was stopped.
@@ -227,17 +362,11 @@ impl<'a> Attempt<'a> {
             abort: false,
             cap: SETUP_OUTPUT,
         };
-        let ended = self.worker.run(
-            &setup.launcher,
-            launch,
-            limits,
-            [&mut |_| {}, &mut |_| {}],
-            self.switch,
-        );
-        if let Some(orphans) = &setup.orphans {
-            // The test has the same lease, and would be blamed for what the command leaves behind.
-            orphans.test_ended(self.lease, &|other| other == self.lease);
-        }
+        let ended = self
+            .worker
+            .run_plain(&setup.launcher, launch, limits, self.switch);
+        // The test has the same lease, and would be blamed for what the command leaves behind.
+        self.end_orphans();
         let error = match ended {
             Ok(Ended { stopped: true, .. }) => return None,
             Ok(Ended { output, .. }) if output.exit.success() && !output.timed_out => {
@@ -290,6 +419,8 @@ impl<'a> Attempt<'a> {
             let server_argv: Vec<OsString> = [&setup.builtin[..], &[FORK_SERVER.into()]].concat();
             let server_launch = Launch {
                 argv: &server_argv,
+                // The server runs many tests, so it gets no variable that names one.
+                env: &case.env,
                 ..launch
             };
             let args = &launch.argv[setup.builtin.len()..];
@@ -297,7 +428,7 @@ impl<'a> Attempt<'a> {
             let in_forks = |server: &mut _| {
                 let once = &mut |limits, long: [LongReader<'_>; 2]| {
                     self.worker
-                        .run_forked(server, args, limits, long, self.switch)
+                        .run_forked(server, args, limits, long, self.switch, launch.inspector)
                         .ok_or(())
                 };
                 until_judged(setup, case, expected, limits, once).ok()

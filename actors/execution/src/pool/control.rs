@@ -17,6 +17,7 @@ use super::permits::Permits;
 use super::prerequisites::Setups;
 use super::prerequisites::Trials;
 use super::residents::Residents;
+use super::stacks::StackBudget;
 use crate::executor::{LeaseId, LeaseResult};
 
 /// Amends the result of a test that has just ended. It may block.
@@ -83,6 +84,7 @@ pub struct Control {
     /// The warm engines.
     pub(super) engines: Residents,
     pub(super) oom_kills: OomKills,
+    pub(super) stacks: StackBudget,
     /// One stop switch per thread.
     switches: Vec<StopSwitch>,
     state: Mutex<ControlState>,
@@ -115,6 +117,7 @@ impl Control {
         let report = Arc::clone(&setup.trial_failed);
         Ok(Self {
             trials: Trials::new(setup.exec.trials.clone(), move |reason| report(reason)),
+            stacks: StackBudget::new(setup.exec.stacks),
             setup,
             setups: Setups::default(),
             servers: Residents::default(),
@@ -290,6 +293,8 @@ pub enum LeasedTest {
     Id {
         /// The test's number in its run.
         id: CaseId,
+        /// The number of the attempt, from 1.
+        attempt: u32,
         /// Makes the case.
         cases: Arc<dyn Cases>,
     },
@@ -301,7 +306,10 @@ impl LeasedTest {
     /// Returns the case, which may read files.
     pub(super) fn into_case(self) -> Result<TestCase, Box<Unrunnable>> {
         match self {
-            Self::Id { id, cases } => cases.case(id),
+            Self::Id { id, attempt, cases } => Ok(TestCase {
+                earlier_attempts: attempt.saturating_sub(1),
+                ..cases.case(id)?
+            }),
             Self::Case(case) => Ok(*case),
         }
     }

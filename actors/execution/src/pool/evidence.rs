@@ -6,13 +6,20 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use flotilla_judge::Failure;
 use flotilla_messages::port::work::JudgedRun;
-use flotilla_messages::{Captured, Exit, Judgement, Outcome, Output, Recipe, TestCase};
+use flotilla_messages::untrusted::{SHORT, untrusted_lines};
+use flotilla_messages::{
+    Captured, Exit, Judgement, Outcome, Output, Reason, Recipe, SourceExcerpt, SourceLine, TestCase,
+};
 use flotilla_os::ReadRoot;
 use flotilla_os::machine::oom_kills;
 
 use super::client_paths::ClientPaths;
 use super::scratch_dir::read_tree_file;
+
+/// The number of lines before and after a failing one that reports show.
+const EXCERPT_CONTEXT: usize = 4;
 
 /// What turns a judged output into the result that reports show.
 pub struct RunEvidence<'a> {
@@ -31,8 +38,9 @@ pub struct RunEvidence<'a> {
 }
 
 impl RunEvidence<'_> {
-    /// Names the origins of made files in the output, adds the difference from the expected output, and cuts it.
-    pub fn complete(&self, mut output: Output, judgement: Judgement) -> JudgedRun {
+    /// Names the origins of made files in the output, adds the difference from the expected output and the reason of
+    /// an unexpected failure, and cuts the output.
+    pub fn complete(&self, mut output: Output, mut judgement: Judgement) -> JudgedRun {
         let Self {
             case,
             expected,
@@ -46,6 +54,17 @@ impl RunEvidence<'_> {
             name_origins(&mut output, recipe, compiled, root, client);
         }
         let difference = difference(case, &output, &judgement, expected);
+        let is_failure = matches!(judgement.outcome, Outcome::Fail | Outcome::Crash);
+        if is_failure
+            && !case.expectation.allows(judgement.outcome)
+            && let Some(why) = &judgement.why
+        {
+            let reason = self.reason(&output, why, difference.as_deref());
+            if let Some(excerpt) = reason.place.as_ref().and_then(|place| excerpt(root, place)) {
+                output.diagnosis_mut().source = Some(excerpt);
+            }
+            judgement.why = Some(reason.to_string());
+        }
         output.stdout.cut_to(cap);
         output.stderr.cut_to(cap);
         JudgedRun {
@@ -54,6 +73,49 @@ impl RunEvidence<'_> {
             difference,
         }
     }
+
+    /// Returns the assertion or error behind the judge's explanation.
+    fn reason(&self, output: &Output, why: &str, difference: Option<&str>) -> Reason {
+        let source = self
+            .case
+            .source_file()
+            .and_then(|file| self.root.text(file));
+        let mut root = self.root.display().to_string();
+        if let Some(client) = self.client {
+            root = client.rewrite_text(root);
+        }
+        let failure = Failure {
+            case: self.case,
+            output,
+            why,
+            difference,
+            expected: self.expected.unwrap_or_default(),
+            source: source.as_deref().unwrap_or_default(),
+            root: &root,
+        };
+        failure.reason()
+    }
+}
+
+/// Returns the lines around a place, if it is in a visible file of the tree. The test has chosen the place, and the
+/// lines end up in reports that may be published.
+fn excerpt(root: &ReadRoot, place: &SourceLine) -> Option<SourceExcerpt> {
+    let is_visible = |part: &str| !part.is_empty() && !part.starts_with('.');
+    if !place.file.split('/').all(is_visible) {
+        return None;
+    }
+    let source = root.text(&place.file)?;
+    source.lines().nth(place.line.checked_sub(1)?)?;
+    let first_line = place.line.saturating_sub(EXCERPT_CONTEXT).max(1);
+    let lines = source
+        .lines()
+        .take(place.line + EXCERPT_CONTEXT)
+        .skip(first_line - 1);
+    let lines: Vec<_> = lines.map(|line| untrusted_lines(line, SHORT)).collect();
+    Some(SourceExcerpt {
+        first_line,
+        text: lines.join("\n"),
+    })
 }
 
 /// Returns how an output differs from the expected one, if that explains an unexpected outcome.

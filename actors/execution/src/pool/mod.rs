@@ -17,6 +17,7 @@ use self::runner::RunNext;
 use crate::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, Lease, Order};
 
 mod attempt;
+mod baseline;
 mod client_paths;
 mod control;
 mod debugging;
@@ -26,8 +27,10 @@ mod prerequisites;
 mod residents;
 mod runner;
 mod scratch_dir;
+mod stacks;
 mod surroundings;
 
+pub use self::baseline::BUILTIN_ENGINE;
 pub use self::client_paths::ClientPaths;
 pub use self::control::{Control, LeasedTest, QueuedTest, Review, Setup};
 pub use self::debugging::{DebuggingError, debug};
@@ -90,6 +93,7 @@ impl Handler<Order> for LocalPool {
                     lease: lease.id,
                     test: LeasedTest::Id {
                         id: lease.test,
+                        attempt: lease.attempt,
                         cases: Arc::clone(&self.cases),
                     },
                     urgent: lease.urgent,

@@ -90,9 +90,9 @@ impl ScratchDir {
         }
     }
 
-    /// Returns a path at which no other thread creates a file.
-    pub(super) fn for_output(&self) -> Result<PathBuf, ScratchError> {
-        let path = self.scratch.join(format!("output-{}", self.slot));
+    /// Returns a path for this purpose, at which no other thread creates a file.
+    pub(super) fn own_file(&self, purpose: &str) -> Result<PathBuf, ScratchError> {
+        let path = self.scratch.join(format!("{purpose}-{}", self.slot));
         match scratch::make(&self.scratch) {
             Ok(()) => Ok(path),
             Err(source) => Err(ScratchError::Write { path, source }),

@@ -1,6 +1,5 @@
 //! Turns the [`ProcessSetup`] of a test into its command, variables and streams on this machine.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -16,9 +15,9 @@ use super::scratch_dir::{ScratchDir, ScratchError};
 use crate::executor::LeaseId;
 
 /// What one attempt is started with.
-pub(super) struct Surroundings<'a> {
+pub(super) struct Surroundings {
     /// The test's variables, with those that are supplied.
-    pub(super) env: Cow<'a, BTreeMap<String, String>>,
+    pub(super) env: BTreeMap<String, String>,
     steps: Vec<PrepareStep>,
     /// Where files for its output are created, if it gets files.
     output_file: Option<PathBuf>,
@@ -26,13 +25,13 @@ pub(super) struct Surroundings<'a> {
     input: Option<Vec<u8>>,
 }
 
-impl<'a> Surroundings<'a> {
+impl Surroundings {
     /// Prepares for an attempt. `isolated`: it gets a network namespace.
     ///
     /// # Errors
     /// The test's directory cannot be created, or its input cannot be read.
     pub(super) fn new(
-        case: &'a TestCase,
+        case: &TestCase,
         lease: LeaseId,
         isolated: bool,
         setup: &Setup,
@@ -43,8 +42,10 @@ impl<'a> Surroundings<'a> {
         if isolated {
             steps.push(PrepareStep::OwnNetwork);
         }
+        let mut env = case.env.clone();
+        env.extend(case.identifying_env(scratch_dir.slot()));
         let mut new = Self {
-            env: Cow::Borrowed(&case.env),
+            env,
             steps,
             output_file: None,
             input: None,
@@ -60,11 +61,11 @@ impl<'a> Surroundings<'a> {
                 Supplied::SlotNumber => scratch_dir.slot().to_string(),
                 Supplied::Directory => scratch_dir.for_test()?.to_string_lossy().into_owned(),
             };
-            new.env.to_mut().insert(name.clone(), value);
+            new.env.insert(name.clone(), value);
         }
         match &process.streams {
             Streams::Pipes => {}
-            Streams::Files => new.output_file = Some(scratch_dir.for_output()?),
+            Streams::Files => new.output_file = Some(scratch_dir.own_file("output")?),
             Streams::Terminal { input: None } => new.input = Some(Vec::new()),
             Streams::Terminal { input: Some(file) } => {
                 let path = PathBuf::from(file.resolve(root));

@@ -44,6 +44,16 @@ fn has_empty_environment(pid: Pid) -> bool {
     field(27).is_some_and(|end| end != b"0") && field(50) == field(51)
 }
 
+/// Whether a process is in the group of `leader`. getpgid(2) will not do for any process: it answers 0 for the kernel's
+/// threads, which rustix takes for impossible.
+pub(crate) fn is_in_group(pid: Pid, leader: Pid) -> bool {
+    let stat = fs::read(format!("/proc/{pid}/stat")).unwrap_or_default();
+    let after_name = stat.rsplit(|byte| *byte == b')').next().unwrap_or_default();
+    // The name is followed by the state, the parent and the group.
+    let group = after_name.split(|byte| *byte == b' ').nth(3);
+    group == Some(leader.to_string().as_bytes())
+}
+
 /// Returns the children of a thread, given by its directory, oldest first.
 pub fn children(thread: &Path) -> Vec<Pid> {
     pids(&fs::read(thread.join("children")).unwrap_or_default()).collect()

@@ -20,6 +20,7 @@ use rustix::process::{Pid, WaitOptions, waitpid};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{LocalModes, OptionalActions, OutputModes, tcgetattr, tcsetattr};
 
+use super::hang::HangInspector;
 use super::output::OutputSource;
 use super::resident::Resident;
 use crate::files::has_execute_bit;
@@ -44,6 +45,8 @@ pub struct Launch<'a> {
     pub orphans: Option<(&'a Orphans, LeaseId)>,
     /// What its standard streams are connected to.
     pub wiring: Wiring<'a>,
+    /// Looks at the command if it exceeds its time limit.
+    pub inspector: Option<&'a dyn HangInspector>,
 }
 
 impl<'a> Launch<'a> {
@@ -61,6 +64,7 @@ impl<'a> Launch<'a> {
             marker,
             orphans: None,
             wiring: Wiring::Pipes,
+            inspector: None,
         }
     }
 }
@@ -498,6 +502,7 @@ mod tests {
     fn the_environment_is_the_runs_less_the_unset_plus_the_tests_and_the_marker() {
         let env = BTreeMap::from([("B".to_owned(), "2".to_owned())]);
         let launch = Launch {
+            inspector: None,
             argv: &["sh".into()],
             env: &env,
             unset: &["A".into()],

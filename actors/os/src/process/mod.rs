@@ -16,6 +16,7 @@
 
 mod end_watch;
 mod forks;
+mod hang;
 mod launch;
 pub mod marker;
 mod memory;
@@ -33,6 +34,7 @@ mod worker;
 
 pub use end_watch::keep_child_status;
 pub use forks::{FORK_SERVER, ForkServer};
+pub use hang::{Hang, HangInspector, HungProcess, HungThread};
 pub use launch::{Launch, Launcher, ProcessError, Wiring};
 pub use marker::RunId;
 pub use orphans::Orphans;

@@ -123,10 +123,10 @@ impl<'a> Stream<'a> {
         }
     }
 
-    /// Lets others look at the output.
-    pub(super) fn live(self, output: &'a LiveOutput, to: PrintedTo) -> Self {
+    /// Lets others look at the output, if there is a place for that.
+    pub(super) fn live(self, output: Option<&'a LiveOutput>, to: PrintedTo) -> Self {
         Self {
-            live: Some((output, to)),
+            live: output.map(|output| (output, to)),
             ..self
         }
     }

@@ -40,6 +40,7 @@ fn run_words(
     worker.run(
         &launcher(),
         Launch {
+            inspector: None,
             argv: &argv,
             env: &env,
             unset: &[],

@@ -16,6 +16,7 @@ use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, waitpid};
 
 use super::end_watch::{EndWatch, best_watch};
 use super::forks::ForkEnd;
+use super::hang::{Hang, HangInspector};
 use super::launch::{Launch, Launcher, ProcessError, Spawner, Starter, Wiring, reap};
 use super::memory::Meter;
 use super::output::{LongReader, OutputSource, PipeRead, Stream};
@@ -63,6 +64,8 @@ pub struct Worker {
     watch: Option<Box<dyn EndWatch>>,
     /// Whether to measure the memory use of processes.
     measures: bool,
+    /// Whether others may look at what processes print.
+    is_viewed: bool,
     null: File,
     pub(super) buffer: Box<[u8]>,
     /// Processes that were killed and did not end within `PATIENCE`.
@@ -82,6 +85,7 @@ impl Worker {
         Ok(Self {
             watch: Some(watch),
             measures: false,
+            is_viewed: true,
             null: File::open("/dev/null")?,
             buffer: vec![0; BUFFER].into_boxed_slice(),
             lingering: Vec::new(),
@@ -93,6 +97,27 @@ impl Worker {
     pub fn measuring(mut self, wanted: bool) -> Self {
         self.measures = wanted;
         self
+    }
+
+    /// Keeps what processes print from the [viewer](StopSwitch::viewed_by), for those that are no attempt at a test.
+    #[must_use]
+    pub fn unviewed(mut self) -> Self {
+        self.is_viewed = false;
+        self
+    }
+
+    /// Runs one command to its end, and drops what it prints beyond the cap.
+    ///
+    /// # Errors
+    /// As [`run`](Self::run).
+    pub fn run_plain(
+        &mut self,
+        launcher: &Launcher,
+        launch: Launch<'_>,
+        limits: Limits,
+        switch: &StopSwitch,
+    ) -> Result<Ended, ProcessError> {
+        self.run(launcher, launch, limits, [&mut |_| {}, &mut |_| {}], switch)
     }
 
     /// Runs one command to its end. `long` reads standard output and standard error if they are longer than the cap.
@@ -127,7 +152,10 @@ impl Worker {
             limits,
             long,
             switch,
-            launch.orphans,
+            Observers {
+                orphans: launch.orphans,
+                inspector: launch.inspector,
+            },
         );
         match result {
             Ok(Supervised::Ended(ended, None)) => {
@@ -168,6 +196,7 @@ impl Worker {
         limits: Limits,
         long: [LongReader<'_>; 2],
         switch: &StopSwitch,
+        inspector: Option<&dyn HangInspector>,
     ) -> Option<Ended> {
         server.tests += 1;
         let mut starter = Starter::Fork { server, args };
@@ -177,7 +206,10 @@ impl Worker {
             limits,
             long,
             switch,
-            None,
+            Observers {
+                orphans: None,
+                inspector,
+            },
         ) {
             Ok(Supervised::Ended(ended, None)) => Some(ended),
             Ok(Supervised::Stopped) => Some(never_started()),
@@ -193,7 +225,7 @@ impl Worker {
         limits: Limits,
         [long_out, long_err]: [LongReader<'_>; 2],
         switch: &StopSwitch,
-        orphans: Option<(&Orphans, LeaseId)>,
+        Observers { orphans, inspector }: Observers<'_>,
     ) -> Result<Supervised, SuperviseError> {
         let Some(Spawned {
             child,
@@ -215,21 +247,23 @@ impl Worker {
 
         let mut meter = Meter::new(child, begun, self.measures);
         let mut suspension = Suspension::new(begun);
+        let live = self.is_viewed.then_some(&switch.output);
         let mut streams = [
-            Stream::new(out, limits.cap, long_out).live(&switch.output, PrintedTo::Stdout),
-            Stream::new(err, limits.cap, long_err).live(&switch.output, PrintedTo::Stderr),
+            Stream::new(out, limits.cap, long_out).live(live, PrintedTo::Stdout),
+            Stream::new(err, limits.cap, long_err).live(live, PrintedTo::Stderr),
         ];
         let files = streams[0].is_file().then_some(READ_FILES);
         let mut phase = Phase::Running {
             deadline: begun.checked_add(limits.timeout),
         };
         let mut timed_out = false;
+        let mut inspected = Duration::ZERO;
         let mut stopped = false;
         let mut ended = false;
         while !ended {
             // The clock is read before the process is looked at. This thread may be stopped for a
             // while in between, and a process that ended meanwhile did not time out.
-            let now = clock.now();
+            let mut now = clock.now();
 
             // The wait ends when the process ends or prints, when the switch is raised, or when
             // the next of four timers is due: the phase, the meter, the look for a suspended
@@ -261,13 +295,24 @@ impl Worker {
                         until: now + PATIENCE,
                     };
                 }
-                if let Some((signal, next)) = phase.overdue(now, limits) {
-                    if matches!(phase, Phase::Running { .. }) {
-                        timed_out = true;
-                        meter.read(now, &mut self.buffer);
+                let times_out = matches!(phase, Phase::Running { .. })
+                    && phase.rest(now) == Some(Duration::ZERO);
+                if times_out {
+                    timed_out = true;
+                    meter.read(now, &mut self.buffer);
+                    if let Some(inspector) = inspector {
+                        inspector.inspect(&Hang(child));
+                        inspected = clock.now().saturating_duration_since(now);
+                        now += inspected;
                     }
+                }
+                if let Some((signal, next)) = phase.overdue(now, limits) {
                     leader.signal(signal);
                     phase = next;
+                }
+                if times_out && inspector.is_some() {
+                    // A process that the inspector has frozen could not use its grace period.
+                    leader.signal(Signal::CONT);
                 }
                 if ready.switch {
                     let stage = switch.stage();
@@ -281,7 +326,7 @@ impl Worker {
             read_ready(&mut streams, ready.streams, &mut self.buffer);
         }
 
-        let duration = clock.now().saturating_duration_since(begun);
+        let duration = clock.now().saturating_duration_since(begun + inspected);
         if ended
             && timed_out
             && leader.server.is_none()
@@ -367,6 +412,13 @@ impl Worker {
             started,
         }))
     }
+}
+
+/// Who looks at the processes of a command besides its worker: see [`Launch`].
+#[derive(Clone, Copy)]
+struct Observers<'a> {
+    orphans: Option<(&'a Orphans, LeaseId)>,
+    inspector: Option<&'a dyn HangInspector>,
 }
 
 /// A process that was just started.

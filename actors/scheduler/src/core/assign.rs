@@ -168,8 +168,11 @@ impl SchedulerCore {
             .length(index)
             .known()
             .map(Duration::from_secs_f64);
-        match self.reasons.get(&index) {
-            Some(why) => why.clone(),
+        if let Some(why) = self.reasons.get(&index) {
+            return why.clone();
+        }
+        match self.table.priority(index) {
+            Some(priority) => Why::Early(priority),
             None if constraint.group.is_some() => Why::Group,
             None if constraint.serial => Why::Serial,
             None if constraint.heavy => Why::Heavy,
@@ -233,7 +236,9 @@ impl SchedulerCore {
             executor.isolated = isolated && executor.leased == 0;
             executor.count_lease(now, constraint);
         }
-        let urgent = !constraint.is_unconstrained() && !self.table.keeps_order();
+        // An urgent test passes those that wait at the executor, so a likely failure must be urgent too.
+        let is_early = self.table.priority(index).is_some();
+        let urgent = is_early || (!constraint.is_unconstrained() && !self.table.keeps_order());
         let order = Lease {
             id: lease,
             test,

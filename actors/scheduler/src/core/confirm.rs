@@ -88,7 +88,8 @@ impl SchedulerCore {
             self.count_attempt(index, counts, None, effects);
             return;
         }
-        let differs = here.as_expected() && !(here.is_skipped() && there.is_skipped());
+        let is_same = here.fails_on_baseline_too() || (here.is_skipped() && there.is_skipped());
+        let differs = here.as_expected() && !is_same;
         log::debug!("{test:?} was checked against {peer} (differs: {differs}, denial: {denial:?})");
         self.count_attempt(index, here, differs.then(|| Box::new(there)), effects);
         match denial {

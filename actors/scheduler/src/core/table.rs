@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use flotilla_messages::{CaseId, Entry, TestGroup};
+use flotilla_messages::{CaseId, Entry, Priority, TestGroup};
 
 /// A test's position in the table, from 0.
 pub(super) type Index = u32;
@@ -26,6 +26,12 @@ pub(super) struct Table {
     again: VecDeque<Index>,
     /// Tests that cannot run beside some others, by what keeps them apart. They start as early as possible.
     constrained: BTreeMap<Constraint, VecDeque<Index>>,
+    /// The priorities of the tests that have one.
+    priorities: BTreeMap<Index, Priority>,
+    /// Tests with a priority and without a constraint, in the order in which they were found.
+    early: VecDeque<Index>,
+    /// The number of tests of each length in `early`.
+    early_lengths: BTreeMap<Length, usize>,
     /// All other tests, by their length.
     plain: [VecDeque<Index>; Length::COUNT],
     /// One bit for each queue in `plain`: set if the queue is not empty.
@@ -48,6 +54,9 @@ impl Table {
             serial: BTreeSet::new(),
             again: VecDeque::new(),
             constrained: BTreeMap::new(),
+            priorities: BTreeMap::new(),
+            early: VecDeque::new(),
+            early_lengths: BTreeMap::new(),
             plain: [const { VecDeque::new() }; Length::COUNT],
             filled: 0,
             waiting: 0,
@@ -76,16 +85,21 @@ impl Table {
         if entry.serial {
             self.serial.insert(index);
         }
+        if let Some(priority) = entry.priority {
+            self.priorities.insert(index, priority);
+        }
         self.waiting += 1;
         let constraint = self.constraint(index);
-        if constraint.serial {
-            // Longest first: many of them may run side by side.
+        if constraint.serial && entry.priority.is_none() {
+            // Longest first, behind those with a priority: many of them may run side by side.
             let flags = &self.flags;
+            let priorities = &self.priorities;
             let queue = self.constrained.entry(constraint).or_default();
             let is_before = |other: &Index| {
-                flags
-                    .get(*other as usize)
-                    .is_some_and(|it| it >> LENGTH_SHIFT >= length.0)
+                priorities.contains_key(other)
+                    || flags
+                        .get(*other as usize)
+                        .is_some_and(|it| it >> LENGTH_SHIFT >= length.0)
             };
             queue.insert(queue.partition_point(is_before), index);
         } else if !constraint.is_unconstrained() {
@@ -93,20 +107,25 @@ impl Table {
                 .entry(constraint)
                 .or_default()
                 .push_back(index);
+        } else if entry.priority.is_some() {
+            self.early.push_back(index);
+            *self.early_lengths.entry(length).or_default() += 1;
         } else if let Some(queue) = self.plain.get_mut(usize::from(length.0)) {
             queue.push_back(index);
             self.filled |= 1 << length.0;
         }
     }
 
-    /// Takes out the test to start next: one with a constraint that `may` run now, then one that was put back, then the
-    /// longest. If tests keep their order, one with a constraint comes first only if it was found first.
+    /// Takes out the test to start next: one with a constraint that `may` run now, then one that was put back, then one
+    /// with a priority, then the longest. One with a constraint does not pass a test that was found before it, if that has
+    /// a priority or tests keep their order.
     pub(super) fn next(&mut self, may: impl Fn(Constraint) -> bool) -> Option<Index> {
         let constraint = self.next_constraint(may);
         let constrained =
             constraint.and_then(|constraint| self.constrained.get_mut(&constraint)?.pop_front());
         let next = constrained
             .or_else(|| self.again.pop_front())
+            .or_else(|| self.earliest())
             .or_else(|| self.longest())?;
         self.waiting -= 1;
         Some(next)
@@ -119,9 +138,18 @@ impl Table {
             .iter()
             .filter(|(constraint, queue)| !queue.is_empty() && may(**constraint));
         if !self.in_order {
-            return queues
-                .max_by_key(|(_, queue)| queue.len())
-                .map(|(constraint, _)| *constraint);
+            let has_priority = |queue: &VecDeque<Index>| {
+                queue
+                    .front()
+                    .is_some_and(|first| self.priorities.contains_key(first))
+            };
+            let (constraint, queue) =
+                queues.max_by_key(|(_, queue)| (has_priority(queue), queue.len()))?;
+            let must_wait = self
+                .early
+                .front()
+                .is_some_and(|early| Some(early) < queue.front());
+            return (!must_wait).then_some(*constraint);
         }
         let (first, constraint) = queues
             .filter_map(|(constraint, queue)| Some((queue.front()?, constraint)))
@@ -133,6 +161,11 @@ impl Table {
     /// Whether tests start in the order in which they were found.
     pub(super) fn keeps_order(&self) -> bool {
         self.in_order
+    }
+
+    /// Returns why the test starts before the others, if it does.
+    pub(super) fn priority(&self, index: Index) -> Option<Priority> {
+        self.priorities.get(&index).copied()
     }
 
     /// Whether a test with a constraint waits that `may` run now.
@@ -153,6 +186,10 @@ impl Table {
 
     /// Returns, for each queue with tests, their constraint, the length of the first, and how many could run at once.
     pub(super) fn queues(&self) -> impl Iterator<Item = (Constraint, Length, usize)> {
+        let early = self
+            .early_lengths
+            .iter()
+            .map(|(length, count)| (Constraint::default(), *length, *count));
         self.plain
             .iter()
             .chain([&self.again])
@@ -170,6 +207,13 @@ impl Table {
                     },
                 ))
             })
+            .chain(early)
+    }
+
+    fn earliest(&mut self) -> Option<Index> {
+        let index = self.early.pop_front()?;
+        *self.early_lengths.entry(self.length(index)).or_default() -= 1;
+        Some(index)
     }
 
     fn longest(&mut self) -> Option<Index> {

@@ -54,6 +54,9 @@ impl Junit {
         if let Some(note) = report.changed_note() {
             case.add_property(("changed_inputs", note.as_str()));
         }
+        if let Some(comparison) = report.comparison() {
+            case.add_property(("baseline", comparison.word()));
+        }
         if let Some(shortcut) = report.shortcut() {
             case.add_property((shortcut.as_str(), "true"));
         }
@@ -133,7 +136,8 @@ impl Junit {
             .map(|text| format!("\n{}", text.trim_end()));
         let difference = difference.unwrap_or_default();
         Some(format!(
-            "{text}{difference}\nCommand: {}",
+            "{text}{difference}{}\nCommand: {}",
+            clause("\n", failure::stacks(report, &self.context), ""),
             String::from_utf8_lossy(&command)
         ))
     }

@@ -41,6 +41,10 @@ const MAX_MESSAGE_CHARS: usize = 300;
 pub struct AboutRun {
     /// Which run it is, such as `run 12 of 2026-11-30 18:07 UTC`.
     pub title: String,
+    /// What was tested, such as `v8 at 1a2b3c4d5e`.
+    pub project: String,
+    /// Since when failed tests fail, by their paths and variations.
+    pub since: HashMap<(String, String), String>,
     /// Names and values for the foot of the page.
     pub facts: Vec<(&'static str, String)>,
     /// How far it is. Unless it has finished, its last event is made up.
@@ -58,6 +62,8 @@ pub struct HtmlReport {
     tests: Vec<PageTest>,
     evidence: Vec<(CaseId, Vec<AttemptEvidence>)>,
     evidence_budget: PageBudget,
+    /// The cause of each unexpected outcome.
+    causes: Vec<(CaseId, TestName, String)>,
     messages: HashSet<String>,
     message_budget: PageBudget,
     end: Option<(RunEnd, Duration)>,
@@ -74,6 +80,7 @@ impl HtmlReport {
             tests: Vec::new(),
             evidence: Vec::new(),
             evidence_budget: PageBudget(FOR_EVIDENCE),
+            causes: Vec::new(),
             messages: HashSet::new(),
             message_budget: PageBudget(FOR_MESSAGES),
             end: None,
@@ -86,6 +93,15 @@ impl HtmlReport {
         let tracks = self.timeline.tracks();
         add_others(&mut self.tests, &end, &tracks, cases);
         let mut rows = PageRows::new(self.tests);
+        let failures: BTreeMap<usize, [usize; 2]> = self
+            .causes
+            .into_iter()
+            .filter_map(|(test, name, cause)| {
+                let since = about.since.get(&(name.path(), name.variation()));
+                let texts = [cause.as_str(), since.map_or("", String::as_str)];
+                Some((*rows.by_id.get(&test)?, texts.map(|text| rows.text(text))))
+            })
+            .collect();
         let evidence = self
             .evidence
             .iter()
@@ -97,6 +113,8 @@ impl HtmlReport {
             .filter(|(_, value)| !value.is_empty());
         let mut data = json!({
             "run": shown(&about.title),
+            "project": shown(&about.project),
+            "failures": failures,
             "elapsed": micros(elapsed),
             "headline": {"tone": tone, "text": text},
             "warning": warning,
@@ -113,6 +131,16 @@ impl HtmlReport {
             &data,
             (about.state == RunState::Finished).then_some(&end),
         ))
+    }
+
+    /// Returns a message for the lists; nothing if it is a new one and their budget is used up.
+    fn affordable(&mut self, message: &str) -> String {
+        let mut message = untrusted_text(shown(message), MAX_MESSAGE_CHARS);
+        if !self.messages.contains(&message) {
+            message = self.message_budget.buy(|| message).unwrap_or_default();
+            self.messages.insert(message.clone());
+        }
+        message
     }
 
     fn verdict(&mut self, report: &TestReport) {
@@ -134,11 +162,11 @@ impl HtmlReport {
             self.evidence
                 .extend(attempts.map(|attempts| (report.test, attempts)));
         }
-        let mut message = untrusted_text(shown(&message(report)), MAX_MESSAGE_CHARS);
-        if !self.messages.contains(&message) {
-            message = self.message_budget.buy(|| message).unwrap_or_default();
-            self.messages.insert(message.clone());
+        if !report.as_expected {
+            let cause = self.affordable(&failure::cause(report));
+            self.causes.push((report.test, report.name.clone(), cause));
         }
+        let message = self.affordable(&message(report));
         let verdict = if report.flaky() {
             "FLAKY"
         } else {
@@ -205,6 +233,7 @@ fn message(report: &TestReport) -> String {
             .why
             .clone()
             .or_else(|| (!first.as_expected).then(|| failure::summary(first))),
+        first.comparison().map(|comparison| comparison.to_string()),
         report.differs_on().map(|peer| format!("differs on {peer}")),
         report
             .leftovers()
@@ -333,6 +362,8 @@ struct AttemptEvidence {
     title: String,
     verdict: &'static str,
     message: String,
+    source: Option<Value>,
+    stacks: Option<String>,
     difference: Option<String>,
     stdout: Option<String>,
     stderr: Option<String>,
@@ -358,7 +389,19 @@ impl AttemptEvidence {
             .peer()
             .map(|peer| format!(" on {}", text(peer.as_bytes())))
             .unwrap_or_default();
+        let excerpt = attempt
+            .output
+            .as_ref()
+            .and_then(|output| output.diagnosis.as_ref()?.source.as_ref());
+        let failing_line = attempt.reason().and_then(|reason| reason.place);
+        let source = excerpt.zip(failing_line).map(|(excerpt, at)| {
+            let lines = text(excerpt.text.as_bytes());
+            let file = shown(&at.file);
+            json!({"file": file, "line": at.line, "first": excerpt.first_line, "text": lines})
+        });
         Self {
+            source,
+            stacks: failure::stacks(attempt, context).map(|stacks| text(stacks.as_bytes())),
             title: format!("Attempt {}{place}: {}", attempt.attempt, attempt.verdict()),
             verdict: attempt.verdict().as_str(),
             message: text(failure::expectation(attempt).as_bytes()),

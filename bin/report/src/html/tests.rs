@@ -34,6 +34,8 @@ fn the_data_of_a_page() {
     let state = RunState::Finished;
     let about = AboutRun {
         title,
+        project: String::new(),
+        since: [].into(),
         facts: Vec::new(),
         state,
         changes: None,

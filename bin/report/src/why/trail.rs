@@ -92,7 +92,12 @@ impl Trails {
             .partition_point(|(tests, _)| *tests <= u64::from(*position));
         let is_in_turn = matches!(
             why,
-            Why::Next { .. } | Why::Share { .. } | Why::Heavy | Why::Group | Why::Serial
+            Why::Next { .. }
+                | Why::Share { .. }
+                | Why::Early(_)
+                | Why::Heavy
+                | Why::Group
+                | Why::Serial
         );
         let present = if is_in_turn && place.peer().is_none() {
             self.machines.present()

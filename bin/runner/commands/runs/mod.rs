@@ -450,7 +450,7 @@ impl ListedRun {
 }
 
 /// Refuses an output file that was probably meant as something else: if FILE is forgotten, RUN takes its place.
-pub fn check_output(path: &Path) -> Result<(), CommandError> {
+pub fn check_output(path: &Path) -> Result<(), AppError> {
     let reason = if path.as_os_str() == "-" {
         "use /dev/stdout for standard output"
     } else if !matches!(RunRef::from(path.as_os_str().to_owned()), RunRef::File(_)) {
@@ -462,7 +462,7 @@ pub fn check_output(path: &Path) -> Result<(), CommandError> {
     } else {
         return Ok(());
     };
-    Err(AppError::WrongOutput(path.to_owned(), reason).into())
+    Err(AppError::WrongOutput(path.to_owned(), reason))
 }
 
 /// Writes a file as the reports of a run are written: whole or not at all. Returns the exit code.

@@ -35,7 +35,8 @@ const OTHER_HEADINGS: [&str; 6] = [
 /// Further such options, and those that would hide the test, by their ids.
 const OTHER_OPTIONS: &[&str] = option_ids!(Cli: root, shard_count, shard_run, shuffle, choosing.test_list,
     choosing.exclude, choosing.filter, settings.jobs, settings.max_heavy_tests, settings.exit_after_n_failures,
-    settings.no_sorting, settings.total_timeout_sec, settings.changing_inputs, settings.max_output,
+    settings.no_sorting, settings.order, control.changes,
+    settings.total_timeout_sec, settings.changing_inputs, settings.max_output,
     settings.no_record, test262.conformance, test262.keep_compiled);
 
 /// Options that choose which tests run or where the build is, but change no outcome.

@@ -202,6 +202,7 @@ impl Test {
             serial: false,
             group,
             history_key: self.id.0,
+            priority: None,
         }
     }
 

@@ -420,6 +420,7 @@ impl World {
                     let id = CaseId(self.known * 3);
                     self.groups.extend(group.map(|group| (id, group)));
                     entries.push(Entry {
+                        priority: None,
                         id,
                         slow,
                         heavy,

@@ -16,6 +16,7 @@ function details(test, action) {
       badge(test.verdict),
       action,
     ),
+    test.since && h("p.muted", test.since),
     evidence.length === 0 && test.message && h(`p.note.${toneOf(test.verdict)}`, test.message),
     evidence.length === 0 &&
       hasFailed &&
@@ -45,6 +46,8 @@ function attemptEvidence(attempt) {
   return h(
     "div.stack",
     h(`p.note.${toneOf(attempt.verdict)}`, attempt.message),
+    attempt.source && block(`${attempt.source.file}:${attempt.source.line}`, sourceLines(attempt.source)),
+    attempt.stacks && block("Stacks", attempt.stacks),
     attempt.difference && block("Diff", differenceLines(attempt.difference)),
     attempt.stderr && block("Standard error", coloured(attempt.stderr)),
     attempt.stdout && block("Standard output", coloured(attempt.stdout)),
@@ -67,6 +70,14 @@ async function copyBlock({ target }) {
     getSelection().selectAllChildren(text);
     target.textContent = "Selected";
   }
+}
+
+/** Numbers the lines of an excerpt, and marks the one that failed. */
+function sourceLines({ first, line, text }) {
+  return text.split("\n").map((source, index) => {
+    const shown = [h("span.muted", `${String(first + index).padStart(4)}  `), source];
+    return h(first + index === line ? "span.line.toned.bad" : "span.line", shown);
+  });
 }
 
 function differenceLines(difference) {

@@ -76,11 +76,15 @@ class VirtualList {
   }
 }
 
+const withOthers = (row) => [row, ...(row.others ?? [])];
+const countOf = (rows) => sum(rows, (row) => withOthers(row).length);
+
 function testRow(test) {
+  const variants = withOthers(test).map((one) => one.variant).filter(Boolean).join(" | ");
   return [
     shortName(test),
     badge(test.verdict),
-    h("span.second", [test.variant, test.change ?? test.message].filter(Boolean).join(" · ")),
+    h("span.second", [variants, test.change ?? test.message].filter(Boolean).join(" · ")),
     h("span.second.number", test.time > 0 && duration(test.time)),
   ];
 }
@@ -89,7 +93,7 @@ function testRow(test) {
 function explorer(view, groups) {
   const all = groups.flatMap((group) => group.tests);
   const search = searchField(view.state.q ?? "", () => update());
-  const option = ({ key, label, tests }) => h("option", { value: key }, `${label} (${number(tests.length)})`);
+  const option = ({ key, label, tests }) => h("option", { value: key }, `${label} (${number(countOf(tests))})`);
   const choices = [
     { key: "", label: "all", tests: all },
     ...groups.filter((group) => group.tests.length > 0),
@@ -102,23 +106,23 @@ function explorer(view, groups) {
   const status = h("p.status", { role: "status" });
   const pane = h("section.card", { "aria-label": "The selected test" });
   const list = new VirtualList(testRow, (test) => {
-    fill(pane, test ? details(test) : h("p.empty", "No test matches."));
+    fill(pane, test ? withOthers(test).map((one) => details(one)) : h("p.empty", "No test matches."));
     view.remember({ q: search.value, only: choice.value, test: test?.index });
   });
 
   function update(wanted) {
     const matches = matcher(search.value);
     let found = choices[choice.selectedIndex].tests;
-    if (search.value)
-      found = found.filter((test) => matches(`${fullName(test)} ${test.verdict} ${test.message}`));
+    const isMatch = (test) => matches(`${fullName(test)} ${test.verdict} ${test.message}`);
+    if (search.value) found = found.filter((row) => withOthers(row).some(isMatch));
     fill(
       status,
       found.length > MAX_ROWS && `The first ${number(MAX_ROWS)} of `,
-      counted(found.length, "test"),
+      counted(countOf(found), "test"),
     );
     list.show(
       found.slice(0, MAX_ROWS),
-      found.findIndex((test) => test.index === Number(wanted)),
+      found.findIndex((row) => withOthers(row).some((test) => test.index === Number(wanted))),
     );
   }
 
@@ -129,6 +133,31 @@ function explorer(view, groups) {
   const tools = h("div.tools", search, choices.length > 2 && choice);
   view.element.append(h("div.explorer", h("div.card.flush", tools, list.element, status), pane));
   update(view.state.test);
+}
+
+/** The number of causes that are listed above the failures. The choice beside the search has all. */
+const MAX_CAUSES = 5;
+
+/** Returns the view of the failures in these categories, grouped by their cause, the largest group first. */
+function failuresView(categories) {
+  const failed = tests.filter((test) => categories.includes(test.category));
+  const causes = Map.groupBy(failed, (test) => test.cause || CATEGORIES[test.category].label);
+  const groups = [...causes]
+    .toSorted(([, one], [, other]) => other.length - one.length)
+    .map(([label, tests], index) => ({ key: String(index + 1), label, tests: inRows(tests) }));
+  const link = ({ key, label, tests }) =>
+    h("a", { href: address("failures", { only: key }) }, h("strong.number", number(countOf(tests))), h("span", label));
+  return (view) => {
+    if (groups.length < failed.length)
+      view.element.append(h("section.card.causes", { "aria-label": "Causes" }, groups.slice(0, MAX_CAUSES).map(link)));
+    explorer(view, groups);
+  };
+}
+
+/** Returns a row for each file. It stands for the first of its variants, and has the rest as `others`. */
+function inRows(tests) {
+  const files = Map.groupBy(tests, (test) => test.directory + test.file);
+  return [...files.values()].map(([first, ...others]) => ({ ...first, others }));
 }
 
 /** Returns the view of the tests in these categories. */

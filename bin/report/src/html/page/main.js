@@ -11,7 +11,7 @@ const VIEWS = [
     title: "Failures",
     count: failures,
     tone: "bad",
-    show: testsView(FAILURES),
+    show: failuresView(FAILURES),
   },
   data.counts.flaky > 0 && {
     key: "flaky",
@@ -42,7 +42,7 @@ function overview() {
   const engines = data.facts.filter(([name]) => name === "Engine").map(([, engine]) => engine);
   const { tone, text } = data.headline;
   return [
-    h("p.muted", h("strong.brand", "Flotilla"), [data.run, ...engines, duration(data.elapsed)].join(" · ")),
+    h("p.muted", h("strong.brand", "Flotilla"), [data.project, data.run, ...engines, duration(data.elapsed)].filter(Boolean).join(" · ")),
     h(`h1.${tone}`, h("span.sign", { "aria-hidden": true }), text.replace(/^\d+/, number)),
     data.warning && h("p.note.warn", data.warning),
     h(

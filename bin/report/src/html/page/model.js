@@ -40,6 +40,8 @@ const tests = data.tests.map((row, index) => ({
   category: data.texts[row[3]],
   verdict: data.texts[row[4]],
   message: data.texts[row[5]],
+  cause: data.texts[data.failures[index]?.[0] ?? 0],
+  since: data.texts[data.failures[index]?.[1] ?? 0],
   spans: [],
   time: 0,
 }));

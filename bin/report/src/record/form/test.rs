@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use flotilla_messages::case::{BUILTIN, COMPILED, HARNESS};
 use flotilla_messages::{
-    Arg, Captured, ChangedInputs, Exit, Expectation, Judge, LeftBehind, MarkedFlaky, Memory,
-    Output, Part, PeerNews, PeerPart, Placement, Program, Recipe, RunningTest, TestCase, TestName,
-    TestReport, Times, Warmth, Why,
+    Arg, Captured, ChangedInputs, Comparison, Diagnosis, Exit, Expectation, Judge, LeftBehind,
+    MarkedFlaky, Memory, Output, Part, PeerNews, PeerPart, Placement, Priority, Program, Recipe,
+    RunningTest, SourceExcerpt, Stacks, TestCase, TestName, TestReport, Times, Warmth, Why,
 };
 use flotilla_suites::Labels;
 
@@ -28,7 +28,7 @@ forms! {
         /// The number of the attempt, from 1.
         attempt: u32,
         /// `next`, `share`, `heavy`, `group`, `taken_over`, `late`, `lost`, `taken_back`, `unable`, `rerun` or
-        /// `confirmation`.
+        /// `confirmation`; for a test that starts early, `failed_before`, `new`, `edited`, `related` or `long`.
         cause: Word,
     } optional {
         /// How many tests were listed before it.
@@ -130,7 +130,7 @@ impl PlacedForm {
                 estimate_ns: expected.map(nanos),
                 ..form
             },
-            Why::Heavy | Why::Group | Why::Serial | Why::Rerun | Why::Alone => form,
+            Why::Early(_) | Why::Heavy | Why::Group | Why::Serial | Why::Rerun | Why::Alone => form,
             Why::TakenOver { from } => Self {
                 from_peer: peer_of(from),
                 ..form
@@ -184,7 +184,7 @@ impl PlacedForm {
             "confirmation" => Why::Confirmation {
                 peer: from.to_string(),
             },
-            _ => return None,
+            word => Why::Early(Priority::ALL.into_iter().find(|one| one.word() == word)?),
         };
         Some(Placement {
             test: self.key.into(),
@@ -299,7 +299,7 @@ forms! {
     } optional {
         /// The peer that ran it.
         peer: Option<String>,
-        /// The judge's explanation, or why the test could not run.
+        /// The failing assertion after `FILE:LINE: `, else the judge's explanation, or why the test could not run.
         reason: Option<String>,
         /// How the output differs from the expected file: a title and a unified diff.
         difference: Option<String>,
@@ -354,6 +354,29 @@ forms! {
         warm: bool,
         /// Whether the test passed in a warm engine, but not in this process.
         passed_warm: bool,
+        /// The source around the line that the reason of an unexpected failure names.
+        source: Option<SourceForm>,
+        /// Where it crashed or hung (`--stacks`).
+        stacks: Option<StacksForm>,
+        /// How the failure compares with `--baseline`: `new`, `already_failing`, `excused` (by `--baseline-ok`),
+        /// `flaky` or `not_started`.
+        baseline: Option<Word>,
+    }
+
+    /// Some lines of a source file.
+    struct SourceForm {
+        /// The number of the first line, from 1.
+        first_line: usize,
+        /// The lines.
+        text: String,
+    }
+
+    /// The stacks of a crash or a hang.
+    struct StacksForm {
+        /// The processes and frames, or why there are none, for people.
+        text: String,
+        /// Whether a debugger has supplied frames.
+        has_frames: bool,
     }
 
     /// What a process printed.
@@ -482,7 +505,13 @@ impl From<Output> for ProcessForm {
             started,
             cached,
             warmth,
+            diagnosis,
         } = output;
+        let Diagnosis {
+            source,
+            stacks,
+            baseline,
+        } = *diagnosis.unwrap_or_default();
         let (exit_code, signal) = match exit {
             Exit::Code(code) => (Some(code), None),
             Exit::Signal(signal) => (None, Some(signal)),
@@ -502,12 +531,20 @@ impl From<Output> for ProcessForm {
             cached,
             warm: warmth == Some(Warmth::Warm),
             passed_warm: warmth == Some(Warmth::Refuted),
+            source: source.map(Into::into),
+            stacks: stacks.map(Into::into),
+            baseline: baseline.map(|it| it.word().into()),
         }
     }
 }
 
 impl From<ProcessForm> for Output {
     fn from(form: ProcessForm) -> Self {
+        let diagnosis = Diagnosis {
+            source: form.source.map(Into::into),
+            stacks: form.stacks.map(Into::into),
+            baseline: form.baseline.and_then(|word| Comparison::from_word(&word)),
+        };
         Self {
             exit: form
                 .exit_code
@@ -528,6 +565,7 @@ impl From<ProcessForm> for Output {
                 _ => None,
             },
             started: form.started_us.map(time_of),
+            diagnosis: (diagnosis != Diagnosis::default()).then(|| Box::new(diagnosis)),
         }
     }
 }
@@ -572,6 +610,8 @@ same_fields!(
         es6id
     }
 );
+same_fields!(SourceExcerpt, SourceForm { first_line, text });
+same_fields!(Stacks, StacksForm { text, has_frames });
 same_fields!(LeftBehind, LeftBehindForm { name, pid });
 
 forms! {
@@ -638,6 +678,8 @@ impl From<TestCase> for CaseForm {
             setup: _,
             process: _,
             warm: _,
+            reason_patterns: _,
+            earlier_attempts: _,
             serial,
             marked_flaky,
             prefix,
@@ -810,6 +852,8 @@ impl CaseForm {
             serial: self.serial,
             marked_flaky: self.marked_flaky.then_some(MarkedFlaky { excused }),
             warm: None,
+            reason_patterns: Vec::new(),
+            earlier_attempts: 0,
         }
     }
 }

@@ -1,0 +1,67 @@
+//! How often a flaky test must pass before a commit counts as good.
+//!
+//! A failure proves a commit bad, so a bisection errs only if a bad commit passes all its runs. The
+//! chance of that is kept below 1 %: half of it for having measured too high a failure rate, and
+//! half for all steps together at the lowest rate that the measurement allows.
+
+/// The chance of error that is allowed for all steps together.
+const STEPS_ERROR: f64 = 0.005;
+/// The quantile of the normal distribution for a one-sided error of 0.5 %.
+const Z: f64 = 2.576;
+/// Measuring ends at this many failures. More would save few runs later.
+const ENOUGH_FAILURES: u32 = 10;
+/// With fewer failures, each commit would need many thousand runs.
+const MIN_FAILURES: u32 = 4;
+
+/// How often the tests fail at a bad commit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct FailureRate {
+    /// The number of runs that failed.
+    pub failures: u32,
+    /// The number of all runs.
+    pub runs: u32,
+}
+
+impl FailureRate {
+    /// Whether further measuring is not worth its time.
+    pub fn is_precise(self) -> bool {
+        self.failures >= ENOUGH_FAILURES
+    }
+
+    /// Whether a bisection with this rate can end in a sensible time.
+    pub fn is_usable(self) -> bool {
+        self.failures >= MIN_FAILURES
+    }
+
+    /// Returns the number of passes that make a commit good, in a search among `commits`.
+    pub fn runs_per_commit(self, commits: u32) -> u32 {
+        // One more step checks the good commit itself.
+        let steps = f64::from(commits.max(1)).log2().ceil() + 1.0;
+        let runs = (STEPS_ERROR / steps).ln() / (1.0 - self.lower_bound()).ln();
+        runs.ceil() as u32
+    }
+
+    /// Returns the lower end of Wilson's score interval for the true rate.
+    fn lower_bound(self) -> f64 {
+        let failures = f64::from(self.failures);
+        let runs = f64::from(self.runs);
+        let variance = failures * (runs - failures) / runs;
+        let spread = Z * (variance + Z * Z / 4.0).sqrt();
+        (failures + Z * Z / 2.0 - spread) / (runs + Z * Z)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rarer_failures_and_longer_searches_need_more_runs() {
+        let runs =
+            |failures, runs, commits| FailureRate { failures, runs }.runs_per_commit(commits);
+        assert_eq!(
+            [runs(10, 10, 1), runs(10, 10, 64), runs(12, 60, 64)],
+            [6, 8, 69]
+        );
+    }
+}

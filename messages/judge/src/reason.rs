@@ -1,0 +1,289 @@
+//! Finds the assertion or error that made a test fail, with its file and line.
+//!
+//! A judge knows only that a process "ended with exit code 1". The patterns in conf/reasons.toml
+//! say what test frameworks, engines and sanitizers print before they end so. All of this is for
+//! people: a reason never changes an outcome.
+
+use std::borrow::Cow;
+use std::sync::LazyLock;
+
+use flotilla_messages::untrusted::untrusted_text;
+use flotilla_messages::{Exit, Judge, Output, Reason, SourceLine, TestCase};
+use regex::bytes::{Captures, Regex, RegexBuilder};
+use serde::Deserialize;
+
+use crate::search::MAX_COMPILED_BYTES;
+
+/// The most characters of a message that is taken from an output.
+const MAX_MESSAGE: usize = 300;
+/// The number of frames after which a crash is named.
+const TOP_FRAMES: usize = 2;
+/// A shorter string in a test's source may begin a message by chance.
+const MIN_LITERAL: usize = 3;
+
+/// The contents of conf/reasons.toml.
+#[derive(Deserialize)]
+struct Patterns<P> {
+    native: Vec<P>,
+    script: Vec<P>,
+    frames: Vec<P>,
+    uninformative: P,
+}
+
+#[expect(clippy::expect_used, reason = "the tests compile every pattern")]
+static PATTERNS: LazyLock<Patterns<Regex>> = LazyLock::new(|| {
+    let file = include_str!("../../../conf/reasons.toml");
+    let texts: Patterns<String> = toml::from_str(file).expect("a constant file");
+    // Without Unicode's classes, the patterns compile ten times faster.
+    let constant = |text: &String| compile(text, false).expect("a constant pattern");
+    Patterns {
+        native: texts.native.iter().map(constant).collect(),
+        script: texts.script.iter().map(constant).collect(),
+        frames: texts.frames.iter().map(constant).collect(),
+        uninformative: constant(&texts.uninformative),
+    }
+});
+
+fn compile(pattern: &str, is_unicode: bool) -> Result<Regex, regex::Error> {
+    RegexBuilder::new(pattern)
+        .multi_line(true)
+        .unicode(is_unicode)
+        .size_limit(MAX_COMPILED_BYTES)
+        .build()
+}
+
+/// All that is known of an attempt that failed or crashed.
+pub struct Failure<'a> {
+    /// The test.
+    pub case: &'a TestCase,
+    /// What its process did.
+    pub output: &'a Output,
+    /// The judge's explanation.
+    pub why: &'a str,
+    /// The [difference](crate::difference()) from the expected file, if there is one.
+    pub difference: Option<&'a str>,
+    /// The content of the expected file; empty if the test has none.
+    pub expected: &'a [u8],
+    /// The content of the test's [own file](TestCase::source_file); empty if it has none.
+    pub source: &'a str,
+    /// The root of the tree, as the output names it.
+    pub root: &'a str,
+}
+
+impl Failure<'_> {
+    /// Returns the failing assertion or error if the output shows one, and otherwise the judge's
+    /// explanation.
+    pub fn reason(&self) -> Reason {
+        let printed = self.printed();
+        let own_patterns = self.own_patterns();
+        let mut patterns = Vec::from_iter(&own_patterns);
+        if self.is_unexplained() {
+            patterns.extend(&PATTERNS.native);
+            if matches!(self.output.exit, Exit::Code(_)) {
+                patterns.extend(&PATTERNS.script);
+            }
+        }
+        let found = patterns
+            .into_iter()
+            .find_map(|pattern| printed.iter().find_map(|text| self.find(pattern, text)))
+            .or_else(|| self.crash(&printed));
+        let mut reason = found.unwrap_or_else(|| Reason::parse(self.why));
+        reason.place = reason
+            .place
+            .or_else(|| printed.iter().find_map(|text| self.own_line(text)))
+            .or_else(|| self.line_with_message(&reason.message))
+            .or_else(|| self.first_differing_line());
+        reason
+    }
+
+    /// Returns the texts in which to look, the more telling one first.
+    fn printed(&self) -> Vec<Cow<'_, [u8]>> {
+        let stderr = Cow::from(&self.output.stderr.bytes);
+        let Some(difference) = self.difference else {
+            return vec![stderr, Cow::from(&self.output.stdout.bytes)];
+        };
+        // An error that the expected file has too is no reason, so only added lines count.
+        let added = hunks(difference).filter_map(|line| line.strip_prefix('+'));
+        let added = Cow::from(Vec::from_iter(added).join("\n").into_bytes());
+        if self.is_bare_exit() {
+            vec![stderr, added]
+        } else {
+            vec![added]
+        }
+    }
+
+    /// Whether the judge says no more than how the process ended.
+    fn is_bare_exit(&self) -> bool {
+        let exit = self.output.exit;
+        self.why == format!("ended with {exit}") || self.why == format!("ended by {exit}")
+    }
+
+    /// Whether an assertion in the output would say more than the judge does. The tests of webkit
+    /// print theirs and go on, so that the judge sees only a line that differs.
+    fn is_unexplained(&self) -> bool {
+        self.is_bare_exit() || matches!(self.case.judge, Judge::Lines { .. })
+    }
+
+    /// Returns the patterns of the test's suite or host, which were checked when they were read.
+    fn own_patterns(&self) -> Vec<Regex> {
+        let usable = |text: &String| {
+            compile(text, true)
+                .inspect_err(|error| log::debug!("a pattern for reasons is ignored: {error}"))
+                .ok()
+        };
+        self.case
+            .reason_patterns
+            .iter()
+            .filter_map(usable)
+            .collect()
+    }
+
+    fn find(&self, pattern: &Regex, text: &[u8]) -> Option<Reason> {
+        let found = pattern.captures(text)?;
+        let whole = found.get_match();
+        let message = found.name("message").unwrap_or(whole).as_bytes();
+        let message = String::from_utf8_lossy(message);
+        let message = Vec::from_iter(message.split_whitespace()).join(" ");
+        if message.is_empty() {
+            return None;
+        }
+        let place = self.captured_line(&found);
+        Some(Reason {
+            place: place.or_else(|| self.own_line(&text[whole.start()..])),
+            message: untrusted_text(message, MAX_MESSAGE),
+        })
+    }
+
+    /// Names a crash after the top frames of its stack, which the engine or a debugger has printed.
+    fn crash(&self, printed: &[Cow<'_, [u8]>]) -> Option<Reason> {
+        if !self.is_bare_exit() {
+            return None;
+        }
+        let debugged = self.output.stacks().map(|stacks| stacks.text.as_bytes());
+        let mut texts = debugged
+            .into_iter()
+            .chain(printed.iter().map(|text| &**text));
+        let frames = texts.find_map(top_frames)?;
+        let functions = frames.iter().filter_map(|frame| group(frame, "function"));
+        let functions = Vec::from_iter(functions).join(", called by ");
+        Some(Reason {
+            place: frames.first().and_then(|top| self.captured_line(top)),
+            message: untrusted_text(format!("{} in {functions}", self.why), MAX_MESSAGE),
+        })
+    }
+
+    /// Returns the place in the groups `file` and `line`.
+    fn captured_line(&self, found: &Captures<'_>) -> Option<SourceLine> {
+        let file = group(found, "file")?;
+        let line = group(found, "line")?.parse().ok()?;
+        let below_root = file
+            .strip_prefix(self.root)
+            .and_then(|rest| rest.strip_prefix('/'));
+        // A compiler names files from the build's directory: `../../src/a.cc`.
+        let file = below_root.unwrap_or(file).trim_start_matches("../");
+        if file.is_empty() || line == 0 {
+            return None;
+        }
+        Some(SourceLine {
+            file: untrusted_text(file, MAX_MESSAGE),
+            line,
+        })
+    }
+
+    /// Returns the first line of the test's own file that a text names. In a stack, that is the
+    /// call of the assertion, below the frames of the harness.
+    fn own_line(&self, text: &[u8]) -> Option<SourceLine> {
+        let file = self.case.source_file()?;
+        // The stacks of mjsunit have `a.js 12:1`.
+        let pattern = format!(r"{}(?::([0-9]+)| ([0-9]+):)", regex::escape(file));
+        let found = compile(&pattern, true).ok()?.captures(text)?;
+        let (_, [line]) = found.extract();
+        Some(SourceLine {
+            file: file.to_owned(),
+            line: std::str::from_utf8(line).ok()?.parse().ok()?,
+        })
+    }
+
+    /// Returns the line of the test with the longest string that begins the message, unless several
+    /// lines have it. The assertions of test262 and webkit have no stack, but quote an argument.
+    fn line_with_message(&self, message: &str) -> Option<SourceLine> {
+        let file = self.case.source_file()?;
+        let after_type = message
+            .split_once("Error: ")
+            .map_or(message, |(_, rest)| rest);
+        let begins_it = |text: &&str| text.len() >= MIN_LITERAL && after_type.starts_with(text);
+
+        let mut found: Vec<(usize, usize)> = Vec::new();
+        for (line, text) in (1..).zip(self.source.lines()) {
+            let literals = ['"', '\'']
+                .into_iter()
+                .flat_map(|quote| text.split(quote).skip(1).step_by(2));
+            let longest = literals.filter(begins_it).map(str::len).max();
+            found.extend(longest.map(|length| (length, line)));
+        }
+        found.sort_unstable();
+        let (length, line) = found.pop()?;
+        if found.last().is_some_and(|(other, _)| *other == length) {
+            return None;
+        }
+        Some(SourceLine {
+            file: file.to_owned(),
+            line,
+        })
+    }
+
+    /// Returns the first line of the expected file that the output lacks.
+    fn first_differing_line(&self) -> Option<SourceLine> {
+        let mut hunks = hunks(self.difference?);
+        let header = hunks.next()?.strip_prefix("@@ -")?;
+        let start: usize = header.split([',', ' ']).next()?.parse().ok()?;
+        let (offset, lacking) = hunks
+            .filter(|line| !line.starts_with('+'))
+            .enumerate()
+            .find_map(|(offset, line)| Some((offset, line.strip_prefix('-')?)))?;
+        // The difference does not count comments, so the line may come later in the file.
+        let expected = String::from_utf8_lossy(self.expected);
+        let (line, _) = (1..)
+            .zip(expected.lines())
+            .find(|(line, text)| *line >= start + offset && text.trim() == lacking.trim())?;
+        Some(SourceLine {
+            file: self.case.expected_file.as_ref()?.relative(),
+            line,
+        })
+    }
+}
+
+/// Returns the lines of a difference without its title and the names of its two sides.
+fn hunks(difference: &str) -> impl Iterator<Item = &str> {
+    difference.lines().skip(3)
+}
+
+fn group<'t>(found: &Captures<'t>, name: &str) -> Option<&'t str> {
+    std::str::from_utf8(found.name(name)?.as_bytes()).ok()
+}
+
+/// Returns the first frames of a native stack that say where a crash happened, if there are any.
+fn top_frames(text: &[u8]) -> Option<Vec<Captures<'_>>> {
+    let is_informative = |frame: &Captures<'_>| {
+        let function = frame.name("function");
+        function.is_some_and(|name| !PATTERNS.uninformative.is_match(name.as_bytes()))
+    };
+    PATTERNS.frames.iter().find_map(|pattern| {
+        let frames = pattern.captures_iter(text).filter(is_informative);
+        let frames = Vec::from_iter(frames.take(TOP_FRAMES));
+        (!frames.is_empty()).then_some(frames)
+    })
+}
+
+/// Whether the process has printed a native stack that names functions, so that no debugger need
+/// look at its crash.
+pub fn has_native_stack(output: &Output) -> bool {
+    static SANITIZER: LazyLock<regex::Regex> =
+        LazyLock::new(|| crate::text::constant_regex(r"(?m)^ +#0 "));
+    [&output.stderr, &output.stdout]
+        .into_iter()
+        .any(|stream| top_frames(&stream.bytes).is_some() || SANITIZER.is_match(&stream.text()))
+}
+
+#[cfg(test)]
+mod tests;

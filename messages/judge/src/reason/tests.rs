@@ -1,0 +1,257 @@
+//! The outputs are those of the real programs, shortened.
+
+use flotilla_messages::{Arg, Captured, Stacks};
+use proptest::prelude::*;
+
+use super::*;
+
+/// A failure of the test `/r/test/a.js`.
+struct Failed {
+    case: TestCase,
+    output: Output,
+    why: String,
+    source: &'static str,
+    expected: &'static str,
+}
+
+impl Failed {
+    fn new(printed: &str) -> Self {
+        Self {
+            case: TestCase::for_tests("a"),
+            output: Output::for_tests(printed, Exit::Code(1)),
+            why: "ended with exit code 1".into(),
+            source: "",
+            expected: "",
+        }
+    }
+
+    /// A test that has ended well, but printed other lines than `expected`.
+    fn differing(printed: &str, expected: &'static str, judge: Judge) -> Self {
+        let mut failed = Self::new(printed);
+        failed.output.exit = Exit::Code(0);
+        failed.why = crate::judge(&judge, &failed.output, Some(expected.as_bytes()))
+            .why
+            .unwrap();
+        failed.case.judge = judge;
+        failed.case.expected_file = Some(Arg::Path("test/a.out".into()));
+        Self { expected, ..failed }
+    }
+
+    fn crashed(printed: &str) -> Self {
+        let mut failed = Self::new(printed);
+        failed.output.exit = Exit::Signal(11);
+        failed.why = "ended by signal 11 (SIGSEGV)".into();
+        failed
+    }
+
+    fn reason(&self) -> String {
+        let Self {
+            case,
+            output,
+            why,
+            source,
+            ..
+        } = self;
+        let expected = self.expected.as_bytes();
+        let difference = crate::difference(&case.judge, output, Some(expected), "test/a.out");
+        let difference = difference.as_deref();
+        let failure = Failure {
+            case,
+            output,
+            why,
+            difference,
+            expected,
+            source,
+            root: "/r",
+        };
+        failure.reason().to_string()
+    }
+}
+
+fn assert_reasons(cases: &[(&str, &str)]) {
+    for (printed, reason) in cases {
+        assert_eq!(Failed::new(printed).reason(), *reason);
+    }
+}
+
+#[test]
+fn an_assertion_of_javascript_has_the_line_of_the_test_and_not_of_the_harness() {
+    assert_reasons(&[
+        (
+            "/r/test/mjsunit.js:402: Failure: expected <[1,2]> found <[2,1]>\n\nStack: MjsUnitAssertionError\n    \
+             at assertEquals /r/test/mjsunit.js:530:7\n    at              /r/test/a.js:115:1\n    throw new\n    ^\n",
+            "test/a.js:115: expected <[1,2]> found <[2,1]>",
+        ),
+        (
+            "/r/test/mjsunit.js:402: Failure (sum):\nexpected:\n1\nfound:\n2\n\nStack: MjsUnitAssertionError\n    \
+             at f /r/test/a.js 7:3\n",
+            "test/a.js:7: Failure (sum): expected: 1 found: 2",
+        ),
+        (
+            "/r/test/assert.js:105: Error: Failure: expected <a>, found <b>.\n  throw new Error(message);\n  ^\n\
+             Error: Failure\n    at fail (/r/test/assert.js:105:9)\n    at /r/test/a.js:31:1\n",
+            "test/a.js:31: Error: Failure: expected <a>, found <b>.",
+        ),
+        (
+            "Error: caught\n    at /r/test/a.js:1:1\nnode:assert:125\n  throw new AssertionError(obj);\n  ^\n\n\
+             AssertionError [ERR_ASSERTION]: Expected values to be strictly equal:\n\n1 !== 2\n\n    \
+             at Object.<anonymous> (/r/test/a.js:4:8)\n",
+            "test/a.js:4: AssertionError [ERR_ASSERTION]: Expected values to be strictly equal: 1 !== 2",
+        ),
+        (
+            "Mismatched noop function calls. Expected exactly 1, actual 0.\n    at mustCall (/r/test/common.js:4:1)\n    \
+             at /r/test/a.js:9:8\n",
+            "test/a.js:9: Mismatched noop function calls. Expected exactly 1, actual 0.",
+        ),
+        (
+            "/r/test/mjsunit.js:402: Did not throw exception\n\nStack: E\n    at f /r/test/a.js 60:3\n",
+            "test/a.js:60: Did not throw exception",
+        ),
+        (
+            "not ok 1 - t\n  error: |-\n    falsy:\n\n      ok(0)\n  code: 'E'\n  stack: |-\n    (/r/test/a.js:2:42)\n",
+            "test/a.js:2: falsy: ok(0)",
+        ),
+        ("all is well\n", "ended with exit code 1"),
+    ]);
+}
+
+#[test]
+fn a_native_check_has_its_own_file() {
+    assert_reasons(&[
+        (
+            "\n#\n# Fatal error in ../../src/heap/heap.cc, line 12\n# Debug check failed: a == b (1 vs. 2).\n#\n\
+             at /r/test/a.js:3\n",
+            "src/heap/heap.cc:12: Debug check failed: a == b (1 vs. 2).",
+        ),
+        (
+            "#\n# Fatal error in , line 0\n# Check failed: ok.\n#\n",
+            "Check failed: ok.",
+        ),
+        (
+            "abort: CSA_DCHECK failed: IsSmi(x) [../../src/builtins/a.cc:70]\n",
+            "src/builtins/a.cc:70: CSA_DCHECK failed: IsSmi(x)",
+        ),
+        (
+            "  #  node[7]: void node::Read() at ../src/node_file.cc:2\n  #  Assertion failed: args[0]->IsInt32()\n",
+            "src/node_file.cc:2: Assertion failed: args[0]->IsInt32()",
+        ),
+        (
+            "t: /r/src/t.c:5: main: Assertion `n > 1' failed.\n",
+            "src/t.c:5: Assertion `n > 1' failed",
+        ),
+        (
+            "[ RUN      ] A.B\nsrc/t.cc:4: Failure\nExpected equality of these values:\n  1\n  two\n    Which is: 2\n\
+             [  FAILED  ] A.B (0 ms)\n",
+            "src/t.cc:4: Expected equality of these values: 1 two Which is: 2",
+        ),
+        (
+            "==7==ERROR: AddressSanitizer: heap-buffer-overflow on address 0x60 at pc 0x7f\nWRITE of size 8\n    \
+             #0 0x7f in __interceptor_memcpy ../../../../src/libsanitizer/common.inc:827\n    \
+             #1 0x55 in copy /r/src/t.c:6\n    #2 0x55 in main /r/src/t.c:9\n",
+            "src/t.c:6: AddressSanitizer: heap-buffer-overflow",
+        ),
+        (
+            "==7==ERROR: LeakSanitizer: detected memory leaks\n\nDirect leak\n    #0 0x55 in f (/r/t+0x11)\n",
+            "LeakSanitizer: detected memory leaks",
+        ),
+        (
+            "src/t.c:3:12: runtime error: division by zero\n",
+            "src/t.c:3: runtime error: division by zero",
+        ),
+    ]);
+}
+
+#[test]
+fn a_crash_is_named_after_its_top_frames() {
+    let debugged = |text: &str| {
+        let mut failed = Failed::crashed("Error: handled\n    at /r/test/other.js:1\n");
+        failed.output.diagnosis_mut().stacks = Some(Stacks {
+            text: text.into(),
+            has_frames: true,
+        });
+        failed.reason()
+    };
+    let gdb = "#0  __pthread_kill_implementation (tid=...) at ./nptl/pthread_kill.c:44\n\
+               #1  0x00007f in __GI_abort () at ./stdlib/abort.c:79\n#2  0x000055 in store (p=...) at /r/t.c:3\n\
+               #3  0x000055 in main () at /r/t.c:8\n#4  0x000055 in _start ()";
+    let lldb = "  * frame #0: 0x000055 t`store(p=0x0) at t.c:3:7\n    frame #1: 0x000055 t`main at t.c:8:3";
+    for text in [gdb, lldb] {
+        assert_eq!(
+            debugged(text),
+            "t.c:3: ended by signal 11 (SIGSEGV) in store, called by main"
+        );
+    }
+    let v8 = Failed::crashed(
+        "==== C stack trace ===\n\n./libv8_libbase.so(v8::base::debug::StackTrace::StackTrace()+0x13) [0x7f]\n\
+         /lib/libc.so.6(+0x3c050) [0x7f]\n./libv8.so(v8::internal::Heap::Sweep(int)+0x2a) [0x7f]\n",
+    );
+    assert_eq!(
+        v8.reason(),
+        "ended by signal 11 (SIGSEGV) in v8::internal::Heap::Sweep"
+    );
+    assert!(has_native_stack(&v8.output));
+    let node = Failed::crashed(
+        "  0: 0x1b <null>\n 1: 0xb9 node::Abort() [node]\n 2: 0xc4 node::fs::Read(int) [node]\n",
+    );
+    assert_eq!(
+        node.reason(),
+        "ended by signal 11 (SIGSEGV) in node::fs::Read"
+    );
+    assert!(!has_native_stack(
+        &Failed::crashed("Received signal 11\n [0x55]\n").output
+    ));
+}
+
+#[test]
+fn a_message_without_a_stack_is_found_in_the_source_if_only_one_line_has_it() {
+    let mut failed = Failed::new("");
+    failed.why =
+        "uncaught Test262Error: the year after Expected SameValue(«1», «2») to be true".into();
+    failed.source = "same(a, 1, 'the year');\nsame(b, 2, \"the year after\");\n";
+    assert_eq!(failed.reason(), format!("test/a.js:2: {}", failed.why));
+    failed.source = "same(a, 1, 'the year');\nsame(b, 2, 'the year');\n";
+    assert_eq!(failed.reason(), failed.why);
+}
+
+#[test]
+fn of_compared_output_only_the_lines_that_differ_count() {
+    let webkit = Judge::Lines {
+        comments: true,
+        exit_code_counts: true,
+        skip_linker_warnings: false,
+        skip_hashes: false,
+        blank_passes: false,
+        skip_unknown_flags: false,
+        every_block: false,
+    };
+    let expected = "# licence\nFAIL known should be 1.\nPASS a.length is 2\n";
+    let printed = "FAIL known should be 1.\nFAIL a.length should be 2. Was 3.\n";
+    let mut failed = Failed::differing(printed, expected, webkit);
+    assert_eq!(
+        failed.reason(),
+        "test/a.out:3: a.length should be 2. Was 3."
+    );
+    failed.source = "shouldBe('known', '1');\nshouldBe('a.length', '2');\n";
+    assert_eq!(failed.reason(), "test/a.js:2: a.length should be 2. Was 3.");
+}
+
+#[test]
+fn the_patterns_of_a_suite_come_first() {
+    let mut failed = Failed::new("not ok (lib/x.c, 7) too big\nsrc/t.c:3:1: runtime error: x\n");
+    failed.case.reason_patterns =
+        vec![r"^not ok \((?<file>\S+), (?<line>\d+)\) (?<message>.*)".into()];
+    assert_eq!(failed.reason(), "lib/x.c:7: too big");
+}
+
+proptest! {
+    #[test]
+    fn any_output_gives_a_short_reason_of_one_line(
+        start in prop::sample::select(&["FAIL ", "a.c:1: Failure\n", "# Fatal error\n# ", "^\n\nError"][..]),
+        rest in prop::collection::vec(any::<u8>(), 0..600),
+    ) {
+        let mut failed = Failed::new("");
+        failed.output.stderr = Captured::whole([start.as_bytes(), &rest, b"\n\n    at x"].concat());
+        let reason = failed.reason();
+        prop_assert!(!reason.contains(char::is_control) && reason.chars().count() <= 2 * MAX_MESSAGE);
+    }
+}

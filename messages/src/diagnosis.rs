@@ -1,0 +1,128 @@
+//! What was found out about an unexpected failure after it was judged: the source around its line,
+//! the stacks of a crash or a hang, and what the test does on an earlier build of the engine.
+
+use std::fmt;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::untrusted::untrusted_lines;
+
+/// The most time that one failure may spend in a debugger.
+pub const MAX_DEBUGGER_TIME: Duration = Duration::from_secs(20);
+/// The most characters in the text of [`Stacks`].
+pub const MAX_STACKS: usize = 32_000;
+/// The most characters in the text of a [`SourceExcerpt`].
+pub const MAX_EXCERPT: usize = 2_000;
+
+/// The findings about one attempt. Only [`Comparison::Excused`] can change a verdict.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Diagnosis {
+    /// The lines around the place that the reason names.
+    pub source: Option<SourceExcerpt>,
+    /// Where the test crashed or hung.
+    pub stacks: Option<Stacks>,
+    /// How the test does on the [`Baseline`].
+    pub baseline: Option<Comparison>,
+}
+
+impl Diagnosis {
+    /// Makes a peer's diagnosis safe to show. A peer has no baseline, so it cannot excuse a failure.
+    pub fn distrust(&mut self) {
+        self.baseline = None;
+        if let Some(source) = &mut self.source {
+            source.text = untrusted_lines(&source.text, MAX_EXCERPT);
+        }
+        if let Some(stacks) = &mut self.stacks {
+            stacks.text = untrusted_lines(&stacks.text, MAX_STACKS);
+        }
+    }
+
+    /// Returns the number of bytes in its texts.
+    pub fn size(&self) -> usize {
+        let source = self.source.as_ref().map_or(0, |it| it.text.len());
+        source + self.stacks.as_ref().map_or(0, |it| it.text.len())
+    }
+}
+
+/// Some lines of a source file, as they were when the test failed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SourceExcerpt {
+    /// The number of the first line, from 1.
+    pub first_line: usize,
+    /// The lines.
+    pub text: String,
+}
+
+/// Where a test crashed or hung.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stacks {
+    /// Lines for people: the processes of a hang, the frames, and why there are no more.
+    pub text: String,
+    /// Whether a debugger has supplied frames. If not, reports say how to start one by hand.
+    pub has_frames: bool,
+}
+
+/// An earlier build of the engine, on which failed tests run too (`--baseline`).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Baseline {
+    /// The absolute path of a directory with programs of the same names as those of the tests.
+    pub dir: String,
+    /// The file name of the run's engine and that of its counterpart, if the user named a file.
+    pub engine: Option<(String, String)>,
+    /// Whether failures that the baseline has too count as expected (`--baseline-ok`).
+    pub excuses: bool,
+}
+
+/// How a failed test does on the [`Baseline`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Comparison {
+    /// The test passes there, or fails in another way: a failure may have become a crash.
+    New,
+    /// The test fails in the same way there.
+    AlreadyFailing,
+    /// The test fails in the same way there, which therefore counts as expected.
+    Excused,
+    /// The test passes there, but it also passed here when it ran again.
+    Flaky,
+    /// The baseline's program is missing, does not start, or is the test's own.
+    NotStarted,
+}
+
+impl Comparison {
+    const ALL: [Self; 5] = [
+        Self::New,
+        Self::AlreadyFailing,
+        Self::Excused,
+        Self::Flaky,
+        Self::NotStarted,
+    ];
+
+    /// Returns the word of the event log and of JUnit.
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::New => "new",
+            Self::AlreadyFailing => "already_failing",
+            Self::Excused => "excused",
+            Self::Flaky => "flaky",
+            Self::NotStarted => "not_started",
+        }
+    }
+
+    /// Returns the comparison that has this [word](Self::word).
+    pub fn from_word(word: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|one| one.word() == word)
+    }
+}
+
+/// Reads well after a number of tests, and in brackets after a reason.
+impl fmt::Display for Comparison {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::New => "new",
+            Self::AlreadyFailing | Self::Excused => "already failing",
+            Self::Flaky => "flaky",
+            Self::NotStarted => "not compared, as the baseline cannot run it",
+        })
+    }
+}

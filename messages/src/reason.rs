@@ -1,0 +1,185 @@
+//! The reason of a failure, as reports show it and group by it.
+
+use std::fmt;
+
+/// A line of a source file. Formats as `test/a.js:12`, which editors and terminals can follow.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SourceLine {
+    /// The path: relative to the root if the file is below it.
+    pub file: String,
+    /// The number of the line, from 1.
+    pub line: usize,
+}
+
+impl fmt::Display for SourceLine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.file, self.line)
+    }
+}
+
+/// Why a test failed, and where. Results carry it as text: `test/a.js:12: expected <1> found <2>`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reason {
+    /// The line of the assertion or error, if it is known.
+    pub place: Option<SourceLine>,
+    /// What went wrong.
+    pub message: String,
+}
+
+impl Reason {
+    /// Splits the text of a reason into its place and its message.
+    pub fn parse(text: &str) -> Self {
+        Self::parse_with_place(text).unwrap_or_else(|| Self {
+            place: None,
+            message: text.to_owned(),
+        })
+    }
+
+    fn parse_with_place(text: &str) -> Option<Self> {
+        let (place, message) = text.split_once(": ")?;
+        let (file, line) = place.rsplit_once(':')?;
+        if file.contains(char::is_whitespace) {
+            return None;
+        }
+        let place = SourceLine {
+            file: file.to_owned(),
+            line: line.parse().ok()?,
+        };
+        Some(Self {
+            place: Some(place),
+            message: message.to_owned(),
+        })
+    }
+
+    /// Returns what failures with one cause have in common: the first line of the message, without
+    /// the values that were compared. Names stay, so that `"Temporal" is not defined` and
+    /// `"Atomics" is not defined` remain two causes.
+    pub fn cause(&self) -> String {
+        let line = self.message.lines().next().unwrap_or_default();
+        // test262 puts each test's own words before those of the assertion.
+        let line = match line.split_once("Test262Error: ") {
+            Some((before, words)) => {
+                let assertion = words.find("Expected ").map_or(words, |at| &words[at..]);
+                format!("{before}Test262Error: {assertion}")
+            }
+            None => line.to_owned(),
+        };
+        without_numbers(&without_values(&line))
+    }
+}
+
+impl fmt::Display for Reason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.place {
+            Some(place) => write!(f, "{place}: {}", self.message),
+            None => f.write_str(&self.message),
+        }
+    }
+}
+
+/// The marks between which assertions print values.
+const BRACKETS: [(char, char); 3] = [('"', '"'), ('<', '>'), ('«', '»')];
+
+/// Replaces each value in brackets or quotes by dots, unless it is a name in quotes.
+fn without_values(mut text: &str) -> String {
+    let mut result = String::new();
+    while let Some(next) = text.chars().next() {
+        // A `<` before a blank is an operator, as in `CHECK(a < b)`.
+        let is_operator = next == '<' && text[1..].starts_with([' ', '=', '<']);
+        result.push(next);
+        text = &text[next.len_utf8()..];
+        if !is_operator
+            && let Some(&(_, closing)) = BRACKETS.iter().find(|(opening, _)| *opening == next)
+            && let Some(end) = find_unescaped(text, closing)
+        {
+            let value = &text[..end];
+            text = &text[end + closing.len_utf8()..];
+            let is_subject = closing == '"' && text.starts_with(" is ") && !value.contains(' ');
+            result.push_str(if is_subject { value } else { "..." });
+            result.push(closing);
+        }
+    }
+    result
+}
+
+/// Returns the position of the first `wanted` that no backslash escapes.
+fn find_unescaped(text: &str, wanted: char) -> Option<usize> {
+    let mut is_escaped = false;
+    text.find(|char| {
+        let is_it = char == wanted && !is_escaped;
+        is_escaped = char == '\\' && !is_escaped;
+        is_it
+    })
+}
+
+/// Replaces each number by `N`, except for exit codes and signals, which are causes themselves.
+fn without_numbers(text: &str) -> String {
+    let mut words = Vec::new();
+    let mut previous = "";
+    for word in text.split(' ') {
+        let digits = word.trim_start_matches(['(', '-']);
+        let is_number = digits.starts_with(|char: char| char.is_ascii_digit());
+        let is_cause = matches!(previous, "code" | "signal");
+        words.push(if is_number && !is_cause { "N" } else { word });
+        previous = word;
+    }
+    words.join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn a_place_is_split_off_only_at_the_start() {
+        let reason = Reason::parse("test/a.js:12: TypeError: no");
+        assert_eq!(reason.place.unwrap().to_string(), "test/a.js:12");
+        assert_eq!(reason.message, "TypeError: no");
+        for text in ["TypeError: no", r#"line 1 is "a.js:5: no""#, "a.js:x: no"] {
+            assert_eq!(Reason::parse(text).place, None, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_cause_keeps_names_and_loses_values() {
+        let cases = [
+            (
+                "a.js:3: expected <[1,2]> found <3>",
+                "expected <...> found <...>",
+            ),
+            (
+                "ReferenceError: Temporal is not defined",
+                "ReferenceError: Temporal is not defined",
+            ),
+            (
+                r#"ReferenceError: "Intl" is not defined"#,
+                r#"ReferenceError: "Intl" is not defined"#,
+            ),
+            (
+                r#"line 7 of the output is "a\"b", expected "c""#,
+                r#"line N of the output is "...", expected "...""#,
+            ),
+            (
+                "uncaught Test262Error: the year Expected SameValue(«1», «2») to be true",
+                "uncaught Test262Error: Expected SameValue(«...», «...») to be true",
+            ),
+            (
+                "Check failed: a < b->c (1 vs. 2).",
+                "Check failed: a < b->c N vs. N",
+            ),
+            ("ended with exit code 3\nmore", "ended with exit code 3"),
+        ];
+        for (text, cause) in cases {
+            assert_eq!(Reason::parse(text).cause(), cause);
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn any_text_has_a_cause_of_one_line(text in r#"[a-z0-9"<>«»\\ :\n]{0,40}"#) {
+            prop_assert!(!Reason::parse(&text).cause().contains('\n'));
+        }
+    }
+}

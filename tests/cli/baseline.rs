@@ -1,0 +1,116 @@
+//! `--baseline`: whether failures are new.
+
+use support::runs::text;
+use support::{Fixture, says};
+
+/// Returns a tree with an earlier engine `old/d8`, on which tests see the variable OLD.
+fn tree(tests: &[(&str, &str)]) -> Fixture {
+    let tree = Fixture::with(tests);
+    tree.program("old/d8", "#!/bin/sh\nOLD=1 exec out/d8 \"$@\"\n");
+    tree
+}
+
+#[test]
+fn failures_are_new_already_failing_or_flaky() {
+    let tree = tree(&[
+        ("broken", "[ -n \"$OLD\" ]"),
+        ("old", "exit 1"),
+        ("worse", "[ -n \"$OLD\" ] || kill -SEGV $$; exit 1"),
+        ("flaky", "[ -e once ] || { : >once; exit 1; }"),
+        ("fine", "echo $OLD. >>fine"),
+    ]);
+    let lines = [
+        "mjsunit/broken (default): FAIL (new): ",
+        "mjsunit/old (default): FAIL (already failing): ",
+        "mjsunit/worse (default): CRASH (new): ",
+        "mjsunit/flaky (default): FAIL (flaky): ",
+        "Failures compared with the baseline: 2 new; 1 already failing; 1 flaky.",
+        "1 passed, 4 failed",
+    ];
+    says(
+        &tree.subcommand(&["--no-variants", "--baseline=old"]),
+        1,
+        &lines,
+    );
+    assert_eq!(text(&tree, "fine"), ".\n");
+    says(&tree.subcommand(&["runs", "replay"]), 1, &lines);
+}
+
+#[test]
+fn with_baseline_ok_old_failures_are_expected_in_every_report() {
+    let tree = tree(&[("old", "exit 1")]);
+    let words = [
+        "--no-variants",
+        "--baseline=old/d8",
+        "--baseline-ok",
+        "--junitout=junit.xml",
+        "--json-test-results=r.json",
+    ];
+    says(
+        &tree.subcommand(&words),
+        0,
+        &["1 failed as expected", "1 already failing"],
+    );
+    let junit = text(&tree, "junit.xml");
+    assert!(
+        junit.contains(r#"name="baseline" value="excused""#) && !junit.contains("<failure"),
+        "{junit}"
+    );
+    assert_eq!(
+        support::json(&tree.path("r.json"))["results"],
+        serde_json::json!([])
+    );
+    says(
+        &tree.subcommand(&["runs", "replay"]),
+        0,
+        &["1 failed as expected"],
+    );
+    says(
+        &tree.subcommand(&["--no-variants", "--rerun-failed"]),
+        1,
+        &["1 failed"],
+    );
+    tree.test("broken", "[ -n \"$OLD\" ]");
+    says(
+        &tree.subcommand(&words),
+        1,
+        &["1 failed, 1 failed as expected"],
+    );
+}
+
+#[test]
+fn a_baseline_that_does_not_start_excuses_nothing() {
+    let tree = tree(&[("a", "exit 1")]);
+    let with = |baseline: &str| {
+        tree.subcommand(&["--no-variants", "--baseline-ok", "--baseline", baseline])
+    };
+    let old_libc =
+        "#!/bin/sh\necho \"d8: version 'GLIBC_9' not found (required by d8)\" >&2; exit 1\n";
+    for program in ["#!/nowhere/sh\n", "#!/bin/sh\nexit 127\n", old_libc] {
+        tree.program("old/d8", program);
+        says(
+            &with("old/d8"),
+            1,
+            &["1 not compared, as the baseline cannot run it", "1 failed"],
+        );
+    }
+    says(&with("out"), 1, &["1 not compared"]);
+    tree.program("old/d8", "#!/bin/sh\nexit 9\n");
+    says(&with("old"), 1, &["1 new"]);
+    says(
+        &with("nowhere"),
+        2,
+        &["invalid --baseline: ", "No such file"],
+    );
+    says(
+        &with("test"),
+        2,
+        &["has none of the programs of these tests: d8"],
+    );
+    says(&with("test/mjsunit/a.js"), 2, &["a.js is not a program"]);
+    says(
+        &tree.subcommand(&["--baseline=old", "--sandbox"]),
+        2,
+        &["cannot be used with --sandbox"],
+    );
+}

@@ -1,0 +1,258 @@
+//! `--stacks`: where tests crash and hang; and the variables that name a test's attempt.
+
+use std::fs;
+use std::process::Command;
+
+use flotilla_messages::for_tests::skipped;
+use support::runs::text;
+use support::{Fixture, Ran, says};
+
+/// Dereferences a null pointer if it gets an argument. Otherwise its child deadlocks.
+const PROGRAM: &str = r#"
+#include <pthread.h>
+#include <sys/wait.h>
+#include <unistd.h>
+pthread_mutex_t one = PTHREAD_MUTEX_INITIALIZER, two = PTHREAD_MUTEX_INITIALIZER;
+pthread_barrier_t both;
+void lock(pthread_mutex_t *first, pthread_mutex_t *second) {
+  pthread_mutex_lock(first); pthread_barrier_wait(&both); pthread_mutex_lock(second);
+}
+void *guilty_left(void *unused) { lock(&one, &two); return 0; }
+void guilty_right(void) { lock(&two, &one); }
+void guilty_store(int *pointer) { *pointer = 1; }
+int main(int count, char **words) {
+  pthread_t thread;
+  if (count > 1) guilty_store(0);
+  if (fork()) return wait(0);
+  pthread_barrier_init(&both, 0, 2);
+  pthread_create(&thread, 0, guilty_left, 0);
+  guilty_right();
+}
+"#;
+
+/// Returns a tree with the tests `crash` and `hang`, and this debugger in `bin`. `None` if that or
+/// the compiler is missing.
+fn with_program(debugger: &str, flag: &str) -> Option<Fixture> {
+    let tree = Fixture::with(&[
+        ("crash", "exec ./program crash"),
+        ("hang", "exec ./program"),
+    ]);
+    tree.file("program.c", PROGRAM);
+    let mut cc = Command::new("cc");
+    cc.args([flag, "-pthread", "program.c", "-o", "program"])
+        .current_dir(tree.root());
+    let (Ok(path), Ok(true)) = (which::which(debugger), cc.status().map(|it| it.success())) else {
+        skipped(&format!("cc and {debugger}"));
+        return None;
+    };
+    tree.program(
+        &format!("bin/{debugger}"),
+        format!("#!/bin/sh\nexec {} \"$@\"\n", path.display()),
+    );
+    Some(tree)
+}
+
+/// Runs tests with no other debuggers than those in the tree's `bin`.
+fn run(tree: &Fixture, words: &[&str]) -> Ran {
+    let mut command = tree.command(&[&["--no-variants", "--stacks=5"], words].concat());
+    Ran(command.env("PATH", tree.path("bin")).output().unwrap())
+}
+
+/// Whether a debugger may attach to a process that is not its descendant.
+fn may_attach() -> bool {
+    let scope = fs::read_to_string("/proc/sys/kernel/yama/ptrace_scope").unwrap_or_default();
+    matches!(scope.trim(), "" | "0") || rustix::process::geteuid().is_root()
+}
+
+fn shows_the_deadlock(debugger: &str) {
+    let Some(tree) = with_program(debugger, "-g") else {
+        return;
+    };
+    let ran = run(&tree, &["-t1", "mjsunit/hang"]);
+    says(
+        &ran,
+        1,
+        &[
+            "Processes at the time limit:",
+            " program: 2 threads",
+            "1 timed out",
+        ],
+    );
+    if may_attach() {
+        says(&ran, 1, &["guilty_left", "guilty_right"]);
+    } else {
+        says(
+            &ran,
+            1,
+            &[
+                "No stacks from",
+                "--debugger 'gdb --args' 'mjsunit/hang (default)'",
+            ],
+        );
+    }
+    assert!(tree.processes().is_empty());
+}
+
+fn shows_the_null_pointer(debugger: &str) {
+    let Some(tree) = with_program(debugger, "-g") else {
+        return;
+    };
+    let reason =
+        "CRASH: program.c:12: ended by signal 11 (SIGSEGV) in guilty_store, called by main";
+    says(
+        &run(&tree, &["mjsunit/crash"]),
+        1,
+        &[
+            reason,
+            &format!("ran once more, in {debugger}, and crashed here:"),
+        ],
+    );
+}
+
+#[test]
+fn gdb_shows_a_deadlock_in_a_child_and_a_null_pointer() {
+    shows_the_deadlock("gdb");
+    shows_the_null_pointer("gdb");
+}
+
+#[test]
+fn lldb_shows_them_too() {
+    shows_the_deadlock("lldb");
+    shows_the_null_pointer("lldb");
+}
+
+#[test]
+fn eu_stack_shows_the_deadlock() {
+    shows_the_deadlock("eu-stack");
+}
+
+#[test]
+fn in_the_sandbox_the_debugger_is_confined_too() {
+    let Some(tree) = with_program("gdb", "-g") else {
+        return;
+    };
+    let outside = tempfile::tempdir().unwrap();
+    let escaped = outside.path().join("escaped");
+    tree.test(
+        "crash",
+        &format!("echo >{}; exec ./program crash", escaped.display()),
+    );
+    let ran = tree.run(&["--no-variants", "--stacks=1", "--sandbox", "mjsunit/crash"]);
+    if ran.stderr().contains("cannot use --sandbox") {
+        return skipped("a sandbox");
+    }
+    says(&ran, 1, &["in guilty_store, called by main"]);
+    assert!(!escaped.exists());
+}
+
+#[test]
+fn a_stripped_program_has_frames_without_names() {
+    let Some(tree) = with_program("gdb", "-s") else {
+        return;
+    };
+    says(
+        &run(&tree, &["mjsunit/crash"]),
+        1,
+        &[" in ?? ()", "CRASH: ended by signal 11 (SIGSEGV)\n"],
+    );
+}
+
+#[test]
+fn a_crash_that_does_not_come_back_stays_a_crash_and_no_script_is_loaded() {
+    let Some(tree) = with_program("gdb", "-g") else {
+        return;
+    };
+    tree.test("crash", "[ -e once ] || { : >once; exec ./program crash; }");
+    for script in [".gdbinit", "program-gdb.gdb", "no-config/gdb/gdbinit"] {
+        tree.file(script, "shell : >loaded\n");
+    }
+    says(
+        &run(&tree, &["mjsunit/crash"]),
+        1,
+        &["in gdb, and did not crash.", "1 crashed"],
+    );
+    assert!(!tree.path("loaded").exists());
+}
+
+#[test]
+fn without_a_debugger_the_processes_remain_for_the_first_failures() {
+    let hang = "/bin/sleep 1000 & wait";
+    let tree = Fixture::with(&[("a", hang), ("b", hang)]);
+    let ran = run(&tree, &["-t1", "-j2", "--stacks=1"]);
+    says(
+        &ran,
+        1,
+        &[
+            " sleep: sleeping",
+            "found no debugger. Install gdb",
+            "To look yourself: ",
+        ],
+    );
+    assert_eq!(ran.stdout().matches("--- stacks ---").count(), 1);
+}
+
+#[test]
+fn a_debugger_that_floods_or_may_not_attach_changes_no_result() {
+    let tree = Fixture::with(&[("a", "exec /bin/sleep 1000")]);
+    tree.program(
+        "bin/gdb",
+        "#!/bin/sh\necho Thread 1; /usr/bin/yes '#0 f ()' | /usr/bin/head -c 50000000\n",
+    );
+    let ran = run(&tree, &["-t1"]);
+    says(&ran, 1, &["#0 f ()", "1 timed out"]);
+    assert!(ran.stdout().len() < 50_000);
+    tree.program(
+        "bin/gdb",
+        "#!/bin/sh\necho 'ptrace: Operation not permitted.\nNo threads.' >&2\n",
+    );
+    says(
+        &run(&tree, &["-t1"]),
+        1,
+        &[
+            "No stacks from gdb: ptrace: Operation not",
+            "--debugger 'gdb --args'",
+        ],
+    );
+}
+
+#[test]
+fn a_debugger_that_hangs_ends_with_the_run_and_adds_nothing_to_the_duration() {
+    let tree = Fixture::with(&[("a", "exec /bin/sleep 1000")]);
+    tree.program("bin/gdb", "#!/bin/sh\nexec /bin/sleep 1000\n");
+    let results = tree.path("r.json");
+    let ran = run(
+        &tree,
+        &[
+            "-t1",
+            "--total-timeout-sec=9",
+            "--json-test-results",
+            results.to_str().unwrap(),
+        ],
+    );
+    says(&ran, 1, &["No stacks: the run is ending.", "1 timed out"]);
+    let duration = support::json(&results)["results"][0]["duration"]
+        .as_f64()
+        .unwrap();
+    assert!(duration < 5.0, "{duration}");
+    assert!(tree.processes().is_empty());
+}
+
+#[test]
+fn tests_learn_their_name_attempt_and_slot_but_listings_do_not() {
+    let tree = Fixture::with(&[(
+        "a",
+        "echo $FLOTILLA_TEST/$FLOTILLA_ATTEMPT/$FLOTILLA_SLOT >>seen; exit 1",
+    )]);
+    let ran = tree.run(&["--no-variants", "-j1", "--rerun-failures-count=1"]);
+    assert_eq!(
+        text(&tree, "seen"),
+        "mjsunit/a (default)/1/0\nmjsunit/a (default)/2/0\n"
+    );
+    assert!(!ran.all().contains("FLOTILLA_"));
+    assert!(
+        !tree
+            .run(&["--list-format=json"])
+            .stdout()
+            .contains("FLOTILLA_")
+    );
+}

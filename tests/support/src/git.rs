@@ -1,0 +1,33 @@
+//! A [`Fixture`] as a repository of git.
+
+use crate::Fixture;
+
+impl Fixture {
+    /// Runs git in the root, without the user's configuration, and returns what it prints.
+    pub fn git(&self, words: &[&str]) -> String {
+        let mut git = self.in_environment("git");
+        git.args(["-c", "user.name=A", "-c", "user.email=a@example.org"])
+            .args(words)
+            .current_dir(self.root())
+            .env("GIT_CONFIG_GLOBAL", "/dev/null");
+        let output = git.output().unwrap();
+        assert!(output.status.success(), "git {words:?}: {output:?}");
+        String::from_utf8(output.stdout)
+            .unwrap()
+            .trim_end()
+            .to_owned()
+    }
+
+    /// Makes the tree a repository with one commit. The build and the caches are ignored.
+    pub fn init_repository(&self) {
+        self.file(".gitignore", "/out\n/cache\n/*.log\n");
+        self.git(&["init", "--quiet", "--initial-branch=main"]);
+        self.commit("start");
+    }
+
+    /// Commits all files.
+    pub fn commit(&self, subject: &str) {
+        self.git(&["add", "--all"]);
+        self.git(&["commit", "--quiet", "--allow-empty", "--message", subject]);
+    }
+}
