@@ -159,7 +159,8 @@ fn failures_flaky_tests_and_changes_are_shown_and_reached_by_keys() {
         ".details",
         &["message/differs", "-wanted", "+actual"],
     );
-    for key in ["/", "Tab", "ArrowDown"] {
+    // The choice of a cause lies between the search and the list.
+    for key in ["/", "Tab", "Tab", "ArrowDown"] {
         browser.press(key);
     }
     assert_shows(
