@@ -2,14 +2,11 @@
 //! the stacks of a crash or a hang, and what the test does on an earlier build of the engine.
 
 use std::fmt;
-use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use crate::untrusted::untrusted_lines;
 
-/// The most time that one failure may spend in a debugger.
-pub const MAX_DEBUGGER_TIME: Duration = Duration::from_secs(20);
 /// The most characters in the text of [`Stacks`].
 pub const MAX_STACKS: usize = 32_000;
 /// The most characters in the text of a [`SourceExcerpt`].

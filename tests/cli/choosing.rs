@@ -269,29 +269,6 @@ fn tests_that_failed_last_time_can_be_selected() {
     );
 }
 
-fn git(dir: &Path, args: &[&str]) {
-    let identity = [
-        "-c",
-        "user.name=ada",
-        "-c",
-        "user.email=ada@example.org",
-        "-c",
-        "commit.gpgsign=false",
-    ];
-    let ran = Command::new("git")
-        .arg("-C")
-        .arg(dir)
-        .args(identity)
-        .args(args)
-        .output()
-        .unwrap();
-    assert!(
-        ran.status.success(),
-        "{}",
-        String::from_utf8_lossy(&ran.stderr)
-    );
-}
-
 #[test]
 fn tests_whose_files_changed_can_be_selected() {
     let tree = tree();
@@ -303,9 +280,9 @@ fn tests_whose_files_changed_can_be_selected() {
             "\n    changed(HEAD)\n            ^",
         ],
     );
-    git(&tree.root(), &["init", "-q"]);
-    git(&tree.root(), &["add", "."]);
-    git(&tree.root(), &["commit", "-q", "-m", "all"]);
+    tree.git(&["init", "-q"]);
+    tree.git(&["add", "."]);
+    tree.git(&["commit", "-q", "-m", "all"]);
     says(&tree.run(&["-E", "changed(HEAD)"]), 2, &["no tests left"]);
     says(
         &tree.run(&["-E", "changed(nosuch)"]),
@@ -328,8 +305,8 @@ fn tests_whose_files_changed_can_be_selected() {
         "changed(HEAD)",
     ];
     assert_eq!(listed(&tree, &changed), "mjsunit/a own/new own/y");
-    git(&tree.root(), &["add", "."]);
-    git(&tree.root(), &["commit", "-q", "-m", "more"]);
+    tree.git(&["add", "."]);
+    tree.git(&["commit", "-q", "-m", "more"]);
     assert_eq!(
         listed(
             &tree,
@@ -349,7 +326,7 @@ fn the_variables_that_git_sets_for_a_hook_do_not_make_all_tests_changed() {
         &["add", "."],
         &["commit", "-q", "-m", "all"],
     ] {
-        git(&outer.root(), words);
+        outer.git(words);
     }
     outer.file("engine/test/mjsunit/a.js", "exit 0 # changed");
     let mut command = outer.command(&[
@@ -382,9 +359,9 @@ fn the_variables_that_git_sets_for_a_hook_do_not_make_all_tests_changed() {
 fn changes_in_other_repositories_and_behind_links_are_found() {
     let tree = tree();
     let commit = |dir: &Path| {
-        git(dir, &["init", "-q"]);
-        git(dir, &["add", "."]);
-        git(dir, &["commit", "-q", "-m", "all"]);
+        tree.git_in(dir, &["init", "-q"]);
+        tree.git_in(dir, &["add", "."]);
+        tree.git_in(dir, &["commit", "-q", "-m", "all"]);
     };
     tree.file("shared/target.sh", "exit 0\n");
     std::os::unix::fs::symlink("../../shared/target.sh", tree.path("test/own/link.sh")).unwrap();
@@ -408,7 +385,7 @@ fn changes_in_other_repositories_and_behind_links_are_found() {
     let all = "own/ignored/two own/link own/new/one own/new/two own/sub/one";
     assert_eq!(listed(&tree, &changed), all);
     // What the submodule has committed since then counts as well.
-    git(
+    tree.git_in(
         &tree.path("test/own/sub"),
         &["commit", "-q", "-a", "-m", "more"],
     );
@@ -419,9 +396,9 @@ fn changes_in_other_repositories_and_behind_links_are_found() {
 #[test]
 fn a_range_of_revisions_is_refused() {
     let tree = tree();
-    git(&tree.root(), &["init", "-q"]);
-    git(&tree.root(), &["add", "."]);
-    git(&tree.root(), &["commit", "-q", "-m", "all"]);
+    tree.git(&["init", "-q"]);
+    tree.git(&["add", "."]);
+    tree.git(&["commit", "-q", "-m", "all"]);
     for range in ["HEAD..HEAD", "HEAD...HEAD", "^HEAD"] {
         let ran = tree.run(&["-E", &format!("changed({range})")]);
         says(

@@ -7,7 +7,7 @@
 //!
 //! ```text
 //!            a run                                                         the daemon of this machine
-//!   lister ──waits briefly──▶ KnownResults ◀── own means ── history thread
+//!   lister ──waits briefly──▶ KnownResults    ◀── own results ── history thread
 //!   scheduler ──expected?───▶                   ◀── the daemon's ◀───── Durations ◀── DurationStore's thread
 //!                                      (only if the tree has none)          ▲               │
 //!   aggregator ──▶ Recorder ──batches──▶ history thread ──▶ HistoryDb   durations           ▼

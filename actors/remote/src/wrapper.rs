@@ -305,13 +305,7 @@ impl Wrapper {
         };
         let never = StopSwitch::new()?;
         let ended = Worker::new()?
-            .run(
-                &launcher,
-                launch,
-                limits,
-                [&mut |_| {}, &mut |_| {}],
-                &never,
-            )
+            .run_plain(&launcher, launch, limits, &never)
             .map_err(io::Error::other)?;
         let mut output = ended.output;
         if let Some(reason) = preparation::failure(&output) {

@@ -36,6 +36,7 @@ use flotilla_messages::{CaseId, EventKind, TestName, Times, Why};
 
 use self::assign::{Outbox, Sweeps, taken_back};
 use self::confirm::Confirmations;
+pub use self::demand::ASSUMED_SLOTS;
 pub use self::effect::{CaseRead, Effect, Input, ReadCase};
 use self::ending::{Ending, Failures};
 use self::executors::{Answered, Executor, Executors};

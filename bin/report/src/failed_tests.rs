@@ -24,7 +24,7 @@ pub struct FailedTests(BTreeMap<TestName, FailedTest>);
 struct FailedTest {
     /// The outcome and the reason, on one line.
     summary: String,
-    /// What it has in common with the others of its group.
+    /// What the failure has in common with the others of its group.
     cause: String,
 }
 

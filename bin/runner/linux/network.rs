@@ -23,7 +23,7 @@ use flotilla_net::trust::{Ledger, Policy};
 use flotilla_os::machine::allow_open_files;
 use flotilla_os::{ReadRoot, unix_seconds};
 use flotilla_report::ReportFiles;
-use flotilla_scheduler::INFRA_RETRIES;
+use flotilla_scheduler::{ASSUMED_SLOTS, INFRA_RETRIES};
 use flotilla_store::engine::{SurveyError, survey};
 use flotilla_store::inputs::{Placed, Selection};
 use flotilla_suites::{Bound, Inputs, Outside, Products, RESERVED};
@@ -254,11 +254,9 @@ impl Network {
 
     /// Returns a guess at the number of slots that peers will add to the run.
     pub fn expected_slots(&self) -> usize {
-        /// As the scheduler assumes of a peer that has not joined yet.
-        const SLOTS_PER_PEER: usize = 16;
         self.peers
             .as_ref()
-            .map_or(0, |peers| peers.peers.len() * SLOTS_PER_PEER)
+            .map_or(0, |peers| peers.peers.len() * ASSUMED_SLOTS)
     }
 
     /// Asks the daemon how long tests take, if this tree's history has no durations. Waits for at most 50 ms.

@@ -8,6 +8,8 @@ use flotilla_messages::Baseline;
 use flotilla_os::files::has_execute_bit;
 use flotilla_suites::Products;
 
+use crate::runner::cli::Cli;
+use crate::runner::config::settings::Settings;
 use crate::runner::session::history::BUILTIN;
 
 /// Why there is no baseline to compare with.
@@ -27,6 +29,25 @@ pub enum BaselineError {
         "--baseline-ok cannot be used with --update or --write-expectations, which would miss the excused failures"
     )]
     Writes,
+}
+
+/// Checks that the other options allow `--baseline` and `--baseline-ok`, if these are given.
+///
+/// # Errors
+/// [`BaselineError`]
+pub fn check_options(cli: &Cli, settings: &Settings) -> Result<(), BaselineError> {
+    if cli.control.baseline.is_some() && settings.sandbox {
+        return Err(BaselineError::Conflict("--sandbox"));
+    }
+    if cli.control.baseline.is_some() && settings.local_jobs == Some(0) {
+        return Err(BaselineError::Conflict("--local-jobs=0"));
+    }
+    if cli.control.baseline_ok
+        && (settings.write_expectations.is_some() || cli.special.regenerate_expected_files)
+    {
+        return Err(BaselineError::Writes);
+    }
+    Ok(())
 }
 
 /// Returns the baseline at `path`, an engine or a directory with programs, for the tests of `tree`.

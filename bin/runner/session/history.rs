@@ -71,7 +71,7 @@ impl History {
         self.store.clone()
     }
 
-    /// The tests' durations in earlier runs.
+    /// The tests' durations and last results in earlier runs.
     pub fn known(&self) -> KnownResults {
         self.writer.known()
     }

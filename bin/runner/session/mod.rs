@@ -20,7 +20,6 @@ use std::cell::RefCell;
 use std::io;
 use std::sync::Arc;
 
-use baseline::BaselineError;
 use flotilla_messages::{CaseId, Cases, Entry, ExitCode, StopReason};
 use flotilla_os::interrupts::InterruptWatch;
 use flotilla_os::{THREAD_LIMIT, is_about_thread_limit};
@@ -113,9 +112,8 @@ fn configure(cli: &mut Cli, unstarted: &mut Unstarted) -> Result<(TreeRoot, Sett
     let root = tree::locate(cli.root.as_deref(), cli.settings.test_root.is_some())?;
     unstarted.enter(&root);
     let notes = cli.node.notes(&cli.settings, &root);
-    let has_two_orders =
-        (cli.settings.no_sorting || cli.settings.order.is_some()) && cli.shuffle.is_some();
     cli.has_order = cli.settings.order.is_some();
+    let has_two_orders = (cli.settings.no_sorting || cli.has_order) && cli.shuffle.is_some();
     let settings = config::resolve(cli, &root)?;
     let root = tree::tree_root(&root, cli, &settings)?;
     unstarted.configure(&settings, &root);
@@ -231,17 +229,7 @@ fn purpose(
         check_events(path, &left_out::test_root(root, settings))
             .map_err(|reason| AppError::WrongOutput(path.clone(), reason))?;
     }
-    if cli.control.baseline.is_some() && settings.sandbox {
-        return Err(BaselineError::Conflict("--sandbox").into());
-    }
-    if cli.control.baseline.is_some() && settings.local_jobs == Some(0) {
-        return Err(BaselineError::Conflict("--local-jobs=0").into());
-    }
-    if cli.control.baseline_ok
-        && (settings.write_expectations.is_some() || cli.special.regenerate_expected_files)
-    {
-        return Err(BaselineError::Writes.into());
-    }
+    baseline::check_options(cli, settings)?;
     node::prepare_temp_dir(settings, root)?;
     if cli.control.until_fail {
         settings.exit_after_n_failures.get_or_insert(1);

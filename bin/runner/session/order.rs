@@ -74,12 +74,12 @@ struct Candidate {
 
 /// The file of a test, which all its variants share.
 struct TestFile {
-    /// One of its entries.
+    /// Any one of the entries that are made from the file.
     id: CaseId,
     /// The test's name without its suite.
     name: String,
     is_changed: bool,
-    /// When it was last written, in seconds since 1970.
+    /// When the file was last written, in seconds since 1970.
     written: Option<u64>,
 }
 
@@ -224,10 +224,10 @@ impl Cases for OrderedCases {
             return self.cases.entries();
         }
         let (first, is_all) = self.first.get_or_init(|| self.find_first());
-        let find_rest = || match is_all {
-            true => Vec::new(),
-            false => self.sorted(self.cases.entries().skip(first.len()).collect()),
-        };
+        if *is_all {
+            return Box::new(first.iter().copied());
+        }
+        let find_rest = || self.sorted(self.cases.entries().skip(first.len()).collect());
         let rest = std::iter::once_with(move || self.rest.get_or_init(find_rest)).flatten();
         Box::new(first.iter().chain(rest).copied())
     }
@@ -403,6 +403,7 @@ impl<'a> WordSearch<'a> {
 
 #[cfg(test)]
 mod tests {
+    use flotilla_scheduler::fake;
     use proptest::prelude::*;
 
     use super::*;
@@ -411,13 +412,8 @@ mod tests {
     fn order(tests: &[(Option<Priority>, u64)], slots: usize) -> Vec<u64> {
         let candidate = |(number, &(priority, seconds))| Candidate {
             entry: Entry {
-                id: CaseId(number),
-                slow: false,
-                heavy: false,
-                serial: false,
-                group: None,
-                history_key: number,
                 priority,
+                ..fake::entry(number)
             },
             length: Duration::from_secs(seconds),
             score: if priority == Some(Priority::Related) {
@@ -433,29 +429,23 @@ mod tests {
     const FAILED: Option<Priority> = Some(Priority::Failed);
     const EDITED: Option<Priority> = Some(Priority::Edited);
     const RELATED: Option<Priority> = Some(Priority::Related);
+    /// A short test, a long one, and a short one of each kind of likely failure.
+    const ONE_OF_EACH: [(Option<Priority>, u64); 5] = [
+        (None, 1),
+        (None, 90),
+        (RELATED, 1),
+        (EDITED, 1),
+        (FAILED, 1),
+    ];
 
     #[test]
     fn with_one_slot_likely_failures_come_before_any_long_test() {
-        let tests = [
-            (None, 1),
-            (None, 90),
-            (RELATED, 1),
-            (EDITED, 1),
-            (FAILED, 1),
-        ];
-        assert_eq!(order(&tests, 1), [4, 3, 2, 1, 0]);
+        assert_eq!(order(&ONE_OF_EACH, 1), [4, 3, 2, 1, 0]);
     }
 
     #[test]
     fn a_test_that_decides_the_end_passes_all_but_earlier_failures() {
-        let tests = [
-            (None, 1),
-            (None, 90),
-            (RELATED, 1),
-            (EDITED, 1),
-            (FAILED, 1),
-        ];
-        assert_eq!(order(&tests, 2), [4, 1, 3, 2, 0]);
+        assert_eq!(order(&ONE_OF_EACH, 2), [4, 1, 3, 2, 0]);
     }
 
     #[test]

@@ -36,10 +36,11 @@ impl WatchedFiles {
     /// Notes the present state of the engines of `tree` and of the sources of `cases`.
     pub fn from_run(tree: &Products, cases: &dyn Cases, root: &TreeRoot) -> Self {
         let engines = fixed_engines(tree, root);
+        let library_path = library_path(root);
         let mut paths = Vec::new();
         for engine in &engines {
             paths.extend(with_files_beside(engine));
-            match survey(std::slice::from_ref(engine), &library_path(root)) {
+            match survey(std::slice::from_ref(engine), &library_path) {
                 Ok(found) => paths.extend(found.libraries.into_values()),
                 Err(error) => log::debug!(
                     "the libraries of {} are not watched: {error}",
@@ -84,14 +85,19 @@ impl WatchedFiles {
                 seen = now;
                 last_change = Instant::now();
             } else if looked.saturating_duration_since(last_change) >= QUIET_TIME
-// A build removes the engine long before the new one is linked.
-&& self.engines.iter().all(|engine| engine.exists()) && let Some(changed) = self.first_change(&seen)
+                && self.has_all_engines()
+                && let Some(changed) = self.first_change(&seen)
             {
                 self.stamps = seen;
                 return Ok(&self.paths[changed]);
             }
             std::thread::sleep(MIN_INTERVAL.max(looked.elapsed() * IDLE_FACTOR));
         }
+    }
+
+    /// Whether no engine is missing. A build removes one long before the new one is linked.
+    fn has_all_engines(&self) -> bool {
+        self.engines.iter().all(|engine| engine.exists())
     }
 
     /// Returns the index of the first file that has changed.

@@ -54,7 +54,7 @@ impl Change {
             read_diff(name)?
         } else {
             let revision = name.display().to_string();
-            match git.diff(repository, &[&revision], MAX_DIFF_BYTES) {
+            match git.first_diff(repository, &[&[&revision]], MAX_DIFF_BYTES) {
                 Ok(diff) => Some(diff),
                 Err(GitError::TooLong) => None,
                 Err(source) => return Err(ChangeError::Revision { revision, source }),
@@ -70,10 +70,7 @@ impl Change {
     /// Asks git for the latest change in `repository`. Untracked files below `tests` are part of it.
     pub fn latest(git: Git<'_>, repository: &Path, tests: &Path) -> Self {
         let git = git.with_timeout(GIT_TIMEOUT);
-        let mut diff = git.diff(repository, &["HEAD"], MAX_DIFF_BYTES);
-        if diff.as_ref().is_ok_and(Vec::is_empty) {
-            diff = git.diff(repository, &["HEAD^", "HEAD"], MAX_DIFF_BYTES);
-        }
+        let diff = git.first_diff(repository, &[&["HEAD"], &["HEAD^", "HEAD"]], MAX_DIFF_BYTES);
         let mut change = Self::default();
         match diff {
             Ok(diff) => change = Self::parse(&diff).unwrap_or_default(),

@@ -92,17 +92,19 @@ impl<'a> Git<'a> {
         Self { timeout, ..self }
     }
 
-    /// Returns the unified diff between two revisions of the repository of `dir`, or between one and the working tree.
+    /// Returns the first unified diff of these comparisons that is not empty, or an empty one. A comparison has two
+    /// revisions of the repository of `dir`, or one that is compared with the working tree.
     ///
     /// # Errors
     /// Why git cannot tell; [`GitError::TooLong`] if the diff has more than `max_bytes`.
-    pub fn diff(
+    pub fn first_diff(
         &self,
         dir: &Path,
-        revisions: &[&str],
+        comparisons: &[&[&str]],
         max_bytes: usize,
     ) -> Result<Vec<u8>, GitError> {
-        if revisions.iter().any(|revision| revision.starts_with('-')) {
+        let mut revisions = comparisons.iter().copied().flatten();
+        if revisions.any(|revision| revision.starts_with('-')) {
             return Err(GitError::Option);
         }
         let (mut session, top) = self.session(dir)?;
@@ -118,7 +120,14 @@ impl<'a> Git<'a> {
             "--dst-prefix=b/",
         ];
         session.max_output = max_bytes;
-        session.run_with(&top, &[&options, revisions, &["--"]].concat(), env)
+        for revisions in comparisons {
+            let words = [&options, *revisions, &["--"]].concat();
+            let diff = session.run_with(&top, &words, env.clone())?;
+            if !diff.is_empty() {
+                return Ok(diff);
+            }
+        }
+        Ok(Vec::new())
     }
 
     /// Returns the absolute paths of the files below `dir` that are neither tracked nor ignored.

@@ -1,14 +1,22 @@
 //! A [`Fixture`] as a repository of git.
 
+use std::path::Path;
+
 use crate::Fixture;
 
 impl Fixture {
     /// Runs git in the root, without the user's configuration, and returns what it prints.
     pub fn git(&self, words: &[&str]) -> String {
+        self.git_in(&self.root(), words)
+    }
+
+    /// Runs git as [`git`](Self::git) does, but in `dir`.
+    pub fn git_in(&self, dir: &Path, words: &[&str]) -> String {
         let mut git = self.in_environment("git");
         git.args(["-c", "user.name=A", "-c", "user.email=a@example.org"])
+            .args(["-c", "commit.gpgsign=false"])
             .args(words)
-            .current_dir(self.root())
+            .current_dir(dir)
             .env("GIT_CONFIG_GLOBAL", "/dev/null");
         let output = git.output().unwrap();
         assert!(output.status.success(), "git {words:?}: {output:?}");

@@ -183,18 +183,8 @@ impl<'a> Attempt<'a> {
             }
         };
 
-        let argv = case.argv(root, &setup.builtin, compiled.as_deref());
-        let argv = surroundings.command(argv, setup);
-        let marker = setup.run.value(self.lease);
-        let launch = Launch {
-            argv: &argv,
-            env: &surroundings.env,
-            unset: &case.unset_env,
-            marker: &marker,
-            orphans: setup.orphans.as_ref().map(|orphans| (orphans, self.lease)),
-            wiring: surroundings.wiring(),
-            inspector: None,
-        };
+        let argv = surroundings.command(&case, compiled.as_deref(), setup);
+        let launch = surroundings.launch(&argv, &case, setup);
         let limits = limits(&case, setup);
         self.announce(&case);
         let collector = StackCollector {
@@ -331,14 +321,8 @@ impl<'a> Attempt<'a> {
         let setup = self.setup();
         let compiled = self.start_afresh(case)?;
         let surroundings = Surroundings::new(case, self.lease, isolated, setup, self.scratch_dir)?;
-        let argv = case.argv(setup.launcher.root(), &setup.builtin, compiled.as_deref());
-        let argv = surroundings.command(argv, setup);
-        let marker = setup.run.value(self.lease);
-        let launch = Launch {
-            orphans: setup.orphans.as_ref().map(|orphans| (orphans, self.lease)),
-            wiring: surroundings.wiring(),
-            ..Launch::plain(&argv, &surroundings.env, &case.unset_env, &marker)
-        };
+        let argv = surroundings.command(case, compiled.as_deref(), setup);
+        let launch = surroundings.launch(&argv, case, setup);
         let mut worker = Worker::new()?.unviewed();
         let ran = until_judged(
             setup,

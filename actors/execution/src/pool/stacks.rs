@@ -9,9 +9,9 @@ use std::ffi::OsString;
 use std::fmt::{self, Write};
 use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use flotilla_messages::diagnosis::{MAX_DEBUGGER_TIME, MAX_STACKS};
+use flotilla_messages::diagnosis::MAX_STACKS;
 use flotilla_messages::untrusted::{SHORT, untrusted_lines, untrusted_text};
 use flotilla_messages::{Output, Stacks};
 use flotilla_os::process::{
@@ -19,6 +19,8 @@ use flotilla_os::process::{
     Worker,
 };
 
+/// The most time that one failure may spend in a debugger.
+const MAX_DEBUGGER_TIME: Duration = Duration::from_secs(20);
 /// The most processes of a hang that a debugger attaches to.
 const MAX_ATTACHED: usize = 8;
 /// The most threads that are listed of one process.
@@ -37,7 +39,8 @@ const GDB: &[&str] = &[
     "-iex=set print frame-arguments none",
 ];
 
-/// The same for lldb.
+/// The words that keep lldb from running the scripts of the user, the directory or a library, and
+/// from downloading symbols.
 const LLDB: &[&str] = &[
     "lldb",
     "--no-lldbinit",

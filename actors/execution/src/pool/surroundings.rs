@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use flotilla_messages::{Output, ProcessSetup, Streams, Supplied, TestCase};
 use flotilla_os::files::is_disk_full;
 use flotilla_os::process::preparation::{self, PrepareStep};
-use flotilla_os::process::{ProcessError, Wiring};
+use flotilla_os::process::{Launch, ProcessError, Wiring};
 
 use super::control::Setup;
 use super::scratch_dir::read_tree_file;
@@ -17,7 +17,10 @@ use crate::executor::LeaseId;
 /// What one attempt is started with.
 pub(super) struct Surroundings {
     /// The test's variables, with those that are supplied.
-    pub(super) env: BTreeMap<String, String>,
+    env: BTreeMap<String, String>,
+    lease: LeaseId,
+    /// The value by which the processes of the lease are recognized.
+    marker: String,
     steps: Vec<PrepareStep>,
     /// Where files for its output are created, if it gets files.
     output_file: Option<PathBuf>,
@@ -46,6 +49,8 @@ impl Surroundings {
         env.extend(case.identifying_env(scratch_dir.slot()));
         let mut new = Self {
             env,
+            lease,
+            marker: setup.run.value(lease),
             steps,
             output_file: None,
             input: None,
@@ -104,8 +109,14 @@ impl Surroundings {
         Ok(ran)
     }
 
-    /// Returns the command that starts the test, whose own command is `argv`.
-    pub(super) fn command(&self, argv: Vec<OsString>, setup: &Setup) -> Vec<OsString> {
+    /// Returns the command that starts the test. `compiled` is the file that was made from its recipe.
+    pub(super) fn command(
+        &self,
+        case: &TestCase,
+        compiled: Option<&Path>,
+        setup: &Setup,
+    ) -> Vec<OsString> {
+        let argv = case.argv(setup.launcher.root(), &setup.builtin, compiled);
         match setup.builtin.first() {
             Some(program) if !self.steps.is_empty() => {
                 preparation::command(program, &self.steps, argv)
@@ -114,7 +125,21 @@ impl Surroundings {
         }
     }
 
-    pub(super) fn wiring(&self) -> Wiring<'_> {
+    /// Returns how the test's [command](Self::command) is started.
+    pub(super) fn launch<'a>(
+        &'a self,
+        argv: &'a [OsString],
+        case: &'a TestCase,
+        setup: &'a Setup,
+    ) -> Launch<'a> {
+        Launch {
+            orphans: setup.orphans.as_ref().map(|orphans| (orphans, self.lease)),
+            wiring: self.wiring(),
+            ..Launch::plain(argv, &self.env, &case.unset_env, &self.marker)
+        }
+    }
+
+    fn wiring(&self) -> Wiring<'_> {
         match (&self.input, &self.output_file) {
             (Some(input), _) => Wiring::Terminal(input),
             (None, Some(path)) => Wiring::Files(path),

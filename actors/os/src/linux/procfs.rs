@@ -35,23 +35,33 @@ fn read_environment(pid: Pid) -> io::Result<Vec<u8>> {
     Ok(block)
 }
 
+/// The content of /proc/PID/stat; empty if the process has ended.
+struct Stat(Vec<u8>);
+
+impl Stat {
+    fn read(pid: Pid) -> Self {
+        Self(fs::read(format!("/proc/{pid}/stat")).unwrap_or_default())
+    }
+
+    /// Returns a field by its number in proc_pid_stat(5), from 3 on. Field 2, the name, may have blanks and brackets.
+    fn field(&self, number: usize) -> Option<&[u8]> {
+        let after_name = self.0.rsplit(|byte| *byte == b')').next()?;
+        after_name.split(|byte| *byte == b' ').nth(number - 2)
+    }
+}
+
 /// Whether a process runs a program that was started without any variable. In the middle of an exec, the environment
 /// seems empty too, but the program has no code yet (proc_pid_stat(5): endcode, env_start and env_end).
 fn has_empty_environment(pid: Pid) -> bool {
-    let stat = fs::read(format!("/proc/{pid}/stat")).unwrap_or_default();
-    let after_name = stat.rsplit(|byte| *byte == b')').next().unwrap_or_default();
-    let field = |number: usize| after_name.split(|byte| *byte == b' ').nth(number - 2);
-    field(27).is_some_and(|end| end != b"0") && field(50) == field(51)
+    let stat = Stat::read(pid);
+    stat.field(27).is_some_and(|end| end != b"0") && stat.field(50) == stat.field(51)
 }
 
 /// Whether a process is in the group of `leader`. getpgid(2) will not do for any process: it answers 0 for the kernel's
 /// threads, which rustix takes for impossible.
 pub(crate) fn is_in_group(pid: Pid, leader: Pid) -> bool {
-    let stat = fs::read(format!("/proc/{pid}/stat")).unwrap_or_default();
-    let after_name = stat.rsplit(|byte| *byte == b')').next().unwrap_or_default();
-    // The name is followed by the state, the parent and the group.
-    let group = after_name.split(|byte| *byte == b' ').nth(3);
-    group == Some(leader.to_string().as_bytes())
+    // Field 5 is the group.
+    Stat::read(pid).field(5) == Some(leader.to_string().as_bytes())
 }
 
 /// Returns the children of a thread, given by its directory, oldest first.

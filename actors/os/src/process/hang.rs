@@ -28,9 +28,9 @@ pub struct HungProcess {
     pub pid: u32,
     /// The number of its ancestors among the command's processes.
     pub depth: usize,
-    /// The name of its program.
+    /// The name of the process's main thread, which is usually that of its program.
     pub name: String,
-    /// Its threads, the main one first.
+    /// The threads of the process, the main one first.
     pub threads: Vec<HungThread>,
 }
 
@@ -39,9 +39,9 @@ pub struct HungProcess {
 pub struct HungThread {
     /// The number of the thread.
     pub id: u32,
-    /// Its name.
+    /// The name that the thread has given itself, or else inherited.
     pub name: String,
-    /// What it does, in the system's words: `running`, `sleeping in futex_wait`.
+    /// What the thread does, in the system's words: `running`, `sleeping in futex_wait`.
     pub state: String,
 }
 

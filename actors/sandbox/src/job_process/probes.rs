@@ -65,7 +65,7 @@ fn output(
     };
     let never = StopSwitch::new()?;
     let ended = Worker::new()?
-        .run(launcher, launch, limits, [&mut |_| {}, &mut |_| {}], &never)
+        .run_plain(launcher, launch, limits, &never)
         .map_err(io::Error::other)?;
     Ok(ended.output)
 }

@@ -10,7 +10,7 @@ use super::table::Length;
 /// A slot is worth having if it gets this many seconds of work: a peer takes about as long to get ready.
 const WORTHWHILE: f64 = 1.0;
 /// The slots that a peer is assumed to have until one has joined.
-const ASSUMED_SLOTS: f64 = 16.0;
+pub const ASSUMED_SLOTS: usize = 16;
 
 impl SchedulerCore {
     /// Returns how many peers, besides those that have joined, the tests without a verdict would keep busy. Looks at all
@@ -59,7 +59,7 @@ impl SchedulerCore {
         );
 
         // A large peer helps heavy tests no more than a small one, so they may need more peers than all tests together.
-        let for_all = self.peers_for(slots + heavy_slots, Executor::slots, ASSUMED_SLOTS);
+        let for_all = self.peers_for(slots + heavy_slots, Executor::slots, ASSUMED_SLOTS as f64);
         Some(for_all.max(self.peers_for(heavy_slots, |executor| executor.max_heavy, 1.0)))
     }
 

@@ -1,5 +1,5 @@
-//! The tests of a run, how long they are expected to take, and the queues in which they wait. A test takes thirteen
-//! bytes, since a run can have a million.
+//! The tests of a run, how long they are expected to take, and the queues in which they wait. An ordinary test takes
+//! thirteen bytes, since a run can have a million.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;

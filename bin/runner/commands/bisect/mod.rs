@@ -310,8 +310,7 @@ impl Bisection {
             let has_passed = |name| passed.contains(name);
             self.tests.iter().all(has_passed).then_some(commit)
         };
-        let mut numbers = store.numbers().unwrap_or_default();
-        numbers.sort_unstable();
+        let numbers = store.numbers().unwrap_or_default();
         let mut commits: Vec<String> = numbers.into_iter().rev().filter_map(passed_at).collect();
         commits.dedup();
         commits

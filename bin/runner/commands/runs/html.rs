@@ -188,7 +188,6 @@ fn earlier_runs<'a>(
         .inspect_err(|error| log::debug!("no earlier runs are known: {error}"));
     let mut numbers = numbers.unwrap_or_default();
     numbers.retain(|number| Some(*number) < reader.number() && store.brief(*number).is_some());
-    numbers.sort_unstable();
     let info = reader.info();
     numbers
         .into_iter()

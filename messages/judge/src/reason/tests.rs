@@ -1,4 +1,5 @@
-//! The outputs are those of the real programs, shortened.
+//! The outputs are shortened samples in the formats of the real programs. Some were written by hand,
+//! among them V8's checks and C stack and lldb's frames.
 
 use flotilla_messages::{Arg, Captured, Stacks};
 use proptest::prelude::*;

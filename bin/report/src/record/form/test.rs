@@ -511,7 +511,7 @@ impl From<Output> for ProcessForm {
             source,
             stacks,
             baseline,
-        } = *diagnosis.unwrap_or_default();
+        } = diagnosis.map(|boxed| *boxed).unwrap_or_default();
         let (exit_code, signal) = match exit {
             Exit::Code(code) => (Some(code), None),
             Exit::Signal(signal) => (None, Some(signal)),
