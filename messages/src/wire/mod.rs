@@ -6,6 +6,7 @@ mod hello;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_cbor::de::SliceRead;
 
 use crate::untrusted::{SHORT, untrusted_text};
 
@@ -27,5 +28,19 @@ pub(crate) fn to_cbor<T: Serialize>(message: &T) -> Result<Vec<u8>, CborError> {
 
 /// Decodes a message from all of these bytes. The caller must have limited their size.
 pub(crate) fn from_cbor<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CborError> {
-    serde_cbor::from_slice(bytes).map_err(CborError)
+    // serde_cbor's whole parser would be compiled once for each field of each message, and again in
+    // each crate that decodes it. Behind a trait object it is compiled once.
+    let mut parser = serde_cbor::Deserializer::from_slice(bytes);
+    let message = erased_serde::deserialize(&mut *erase(&mut parser))
+        .map_err(|error| CborError(serde::de::Error::custom(error)))?;
+    parser.end().map_err(CborError)?;
+    Ok(message)
+}
+
+/// Hides the type of a parser. This function is not generic, so that only this crate compiles its code.
+#[inline(never)]
+fn erase<'de, 'p>(
+    parser: &'p mut serde_cbor::Deserializer<SliceRead<'de>>,
+) -> Box<dyn erased_serde::Deserializer<'de> + 'p> {
+    Box::new(<dyn erased_serde::Deserializer<'de>>::erase(parser))
 }
