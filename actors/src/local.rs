@@ -45,6 +45,7 @@ impl LocalExecutor {
             executor: LOCAL,
             place: Place::Local,
             credit,
+            slots: None,
             max_heavy,
             orders,
         };

@@ -2,6 +2,7 @@
 //! the stacks of a crash or a hang, and what the test does on an earlier build of the engine.
 
 use std::fmt;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -58,6 +59,11 @@ pub struct Stacks {
     pub text: String,
     /// Whether a debugger has supplied frames. If not, reports say how to start one by hand.
     pub has_frames: bool,
+}
+
+impl Stacks {
+    /// The most time that one failure may spend in a debugger.
+    pub const MAX_TIME: Duration = Duration::from_secs(20);
 }
 
 /// An earlier build of the engine, on which failed tests run too (`--baseline`).

@@ -93,8 +93,6 @@ pub enum ExecutorEventKind {
         /// The number of slots plus the queue ahead of them.
         credit: usize,
     },
-    /// The executor's machine has this many slots. Without this event, the scheduler guesses them from the credit.
-    Slots(usize),
     /// The executor gives each serial test a network namespace of its own, so that it can run many at a time.
     IsolatesSerial,
     /// A test's process is about to be started.

@@ -31,6 +31,8 @@ pub struct Join {
     pub place: Place,
     /// Maximum number of leases that it has at a time: its slots, and the queue ahead of them.
     pub credit: usize,
+    /// The number of tests that it runs at a time. If that is not known, it is guessed from the credit.
+    pub slots: Option<usize>,
     /// Maximum number of HEAVY tests among these; 0 counts as 1.
     pub max_heavy: usize,
     /// The recipient of the executor's orders.
@@ -224,6 +226,7 @@ impl Handler<Join> for Scheduler {
             executor,
             place,
             credit,
+            slots,
             max_heavy,
             orders,
         } = join;
@@ -232,6 +235,7 @@ impl Handler<Join> for Scheduler {
             executor,
             place,
             credit,
+            slots,
             max_heavy,
         });
     }

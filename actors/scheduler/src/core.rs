@@ -225,6 +225,7 @@ impl SchedulerCore {
                 executor,
                 place,
                 credit,
+                slots,
                 max_heavy,
             } => {
                 let quarantined = self.executors.is_quarantined(&place);
@@ -239,7 +240,7 @@ impl SchedulerCore {
                 } else {
                     log::debug!("{executor:?} joins at {place:?} with a credit of {credit}");
                     self.executors
-                        .join(executor, Executor::new(place, credit, max_heavy));
+                        .join(executor, Executor::new(place, credit, slots, max_heavy));
                 }
             }
             Input::Rated { executor, permille } => {
@@ -277,7 +278,7 @@ impl SchedulerCore {
                 self.release_unconfirmable(effects);
             }
             ExecutorEventKind::IsolatesSerial => executor.isolates_serial = true,
-            ExecutorEventKind::Slots(slots) => executor.guessed_slots = slots.max(1),
+
             ExecutorEventKind::Started {
                 lease,
                 name,

@@ -13,7 +13,7 @@ use actix::{
 use flotilla_execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId};
 use flotilla_messages::packet::WorkPacket;
 use flotilla_messages::wire::Hello;
-use flotilla_messages::{Cases, EventKind, ExecSettings, Fingerprint, PeerNews, PeerPart};
+use flotilla_messages::{Cases, EventKind, ExecSettings, Fingerprint, PeerNews, PeerPart, Stacks};
 use flotilla_net::link;
 use flotilla_os::starting_threads;
 use flotilla_runtime::{reactor_now, run_later};
@@ -127,6 +127,11 @@ impl Peers {
             limits: PeerLimits {
                 output_cap: packet.exec.output_cap,
                 timeout: peers.timeout,
+                debugger_time: if packet.exec.stacks > 0 {
+                    Stacks::MAX_TIME
+                } else {
+                    Duration::ZERO
+                },
             },
             core: PeersCore::new(idle_local_executor.is_some(), peers.infra_wait),
             launchers: Rc::new(Launchers::new(peers.launch.clone(), peers.timeout)),

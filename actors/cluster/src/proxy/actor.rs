@@ -28,7 +28,7 @@ use flotilla_scheduler::changes::SentChanges;
 use flotilla_store::inputs::{SendError, Tree};
 use tokio::sync::mpsc;
 
-use super::cases::{CaseMaker, MadeCases, Make, relocate, relocate_programs};
+use super::cases::{CaseMaker, MadeCase, MadeCases, Make, relocate, relocate_programs};
 use super::core::{Effect, Input, PeerLimits, ProxyCore, ProxyEnd};
 use super::dial::PortDialler;
 use super::exchange::{Exchange, Grant, Grants, Holder};
@@ -327,10 +327,11 @@ impl PeerProxy {
             executor: self.executor,
             place: Place::Peer(self.target.name.clone()),
             credit,
+            slots: Some(self.slots),
             max_heavy: self.job.packet.exec.max_heavy.into(),
             orders: context.address().recipient(),
         });
-        self.tell_scheduler(ExecutorEventKind::Slots(self.slots));
+
         self.report(ProxyEventKind::Joined {
             key: self.key(),
             sent: self.transfer.packed(),
@@ -511,16 +512,23 @@ impl Handler<Order> for PeerProxy {
 impl Handler<MadeCases> for PeerProxy {
     type Result = ();
 
-    fn handle(&mut self, MadeCases(made, changed): MadeCases, context: &mut Self::Context) {
-        self.changed.extend(changed);
-        for (lease, case) in &made {
-            if let Some(reason) = case
-                .as_ref()
-                .ok()
-                .and_then(|case| self.inputs.tree.unsent.bars(case))
-            {
-                self.input(Input::Unsent(*lease, reason.to_owned()), context);
+    fn handle(&mut self, MadeCases(cases): MadeCases, context: &mut Self::Context) {
+        let mut made = Vec::new();
+        for MadeCase {
+            lease,
+            case,
+            changed,
+        } in cases
+        {
+            if !changed.is_empty() {
+                self.changed.insert(lease, changed);
             }
+            if let Ok(case) = &case
+                && let Some(reason) = self.inputs.tree.unsent.bars(case)
+            {
+                self.input(Input::Unsent(lease, reason.to_owned()), context);
+            }
+            made.push((lease, case));
         }
         self.input(Input::Made(made), context);
     }

@@ -39,10 +39,20 @@ pub struct Make {
     pub to: Recipient<MadeCases>,
 }
 
-/// Some of the requested cases, and the changed files of those that have any.
+/// Some of the requested cases.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub struct MadeCases(pub Vec<(LeaseId, Made)>, pub Vec<(LeaseId, ChangedInputs)>);
+pub struct MadeCases(pub Vec<MadeCase>);
+
+/// The case of one lease.
+pub struct MadeCase {
+    /// The lease.
+    pub lease: LeaseId,
+    /// Its case, or why it has none.
+    pub case: Made,
+    /// The files of the test that have changed since the scan, on which its result will rest.
+    pub changed: ChangedInputs,
+}
 
 impl CaseMaker {
     /// Starts the thread. Must be called inside an actix `System`.
@@ -67,26 +77,23 @@ impl Handler<Make> for CaseMaker {
 
     fn handle(&mut self, Make { leases, sent, to }: Make, _: &mut Self::Context) {
         let mut made = Vec::new();
-        let mut changed = Vec::new();
         let mut bytes = 0;
         for lease in leases {
             let case = lease.make_case(&*self.cases);
             bytes += case.as_ref().map_or(0, |case| wire_size(case));
-            let files = self.watch.on_peer(lease.test, case.as_deref().ok(), &sent);
-            if !files.is_empty() {
-                changed.push((lease.id, files));
-            }
-            made.push((lease.id, case));
+            let changed = self.watch.on_peer(lease.test, case.as_deref().ok(), &sent);
+            made.push(MadeCase {
+                lease: lease.id,
+                case,
+                changed,
+            });
             if made.len() >= MAX_BATCH_CASES || bytes >= MAX_BATCH_BYTES {
-                to.do_send(MadeCases(
-                    std::mem::take(&mut made),
-                    std::mem::take(&mut changed),
-                ));
+                to.do_send(MadeCases(std::mem::take(&mut made)));
                 bytes = 0;
             }
         }
         if !made.is_empty() {
-            to.do_send(MadeCases(made, changed));
+            to.do_send(MadeCases(made));
         }
     }
 }

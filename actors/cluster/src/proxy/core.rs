@@ -53,6 +53,8 @@ pub struct PeerLimits {
     pub output_cap: usize,
     /// How long it may make no progress, on top of the time that its work may take.
     pub timeout: Duration,
+    /// The time that a failed test may spend in a debugger before its result is sent.
+    pub debugger_time: Duration,
 }
 
 /// The inputs of a proxy.
@@ -229,7 +231,7 @@ impl ProxyCore {
             has_asked: false,
             stray: 0,
             output_cap: limits.output_cap,
-            stall: StallWatch::new(limits.timeout),
+            stall: StallWatch::new(limits.timeout, limits.debugger_time),
             has_credit: false,
             worked: false,
             is_outdated: false,

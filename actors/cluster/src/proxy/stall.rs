@@ -35,6 +35,8 @@ pub(super) enum Awaited {
 #[derive(Debug)]
 pub(super) struct StallWatch {
     timeout: Duration,
+    /// The time that a failed test may spend in a debugger.
+    debugger_time: Duration,
     waited: Duration,
     /// The time that the peer's work may take, on top of the timeout.
     granted: Duration,
@@ -43,9 +45,10 @@ pub(super) struct StallWatch {
 }
 
 impl StallWatch {
-    pub(super) fn new(timeout: Duration) -> Self {
+    pub(super) fn new(timeout: Duration, debugger_time: Duration) -> Self {
         Self {
             timeout,
+            debugger_time,
             waited: Duration::ZERO,
             granted: Duration::ZERO,
             shared: false,
@@ -54,7 +57,7 @@ impl StallWatch {
 
     /// The peer has delivered what was awaited.
     pub(super) fn progressed(&mut self) {
-        *self = Self::new(self.timeout);
+        *self = Self::new(self.timeout, self.debugger_time);
     }
 
     /// The peer has taken this many bytes of inputs.
@@ -69,7 +72,7 @@ impl StallWatch {
         self.granted = self.granted.saturating_add(time_for(bytes, SLOWEST_FETCH));
     }
 
-    /// The peer has this test, and may be running it.
+    /// The peer has this test, and may be running it, or a debugger on it.
     pub(super) fn has(&mut self, case: &TestCase) {
         let setup = case
             .setup
@@ -78,7 +81,8 @@ impl StallWatch {
         let limit = case
             .timeout
             .saturating_add(case.term_grace.unwrap_or_default())
-            .saturating_add(setup);
+            .saturating_add(setup)
+            .saturating_add(self.debugger_time);
         self.granted = self.granted.max(limit);
     }
 
@@ -105,4 +109,24 @@ impl StallWatch {
 
 fn time_for(bytes: u64, per_second: u64) -> Duration {
     Duration::from_millis(bytes.saturating_mul(1000) / per_second)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_peer_has_time_for_a_test_and_for_its_debugger() {
+        let case = TestCase {
+            timeout: Duration::from_secs(2),
+            ..TestCase::for_tests("hang")
+        };
+        let mut watch = StallWatch::new(Duration::from_secs(1), Duration::from_secs(20));
+        watch.has(&case);
+        let reason = (0..24).find_map(|_| watch.tick(Awaited::Result));
+        assert_eq!(
+            reason.unwrap(),
+            "it finished no test in 23 s (--peer-timeout)"
+        );
+    }
 }

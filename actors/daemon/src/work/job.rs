@@ -500,9 +500,7 @@ impl Handler<ExecutorEvent> for WorkSession {
                 }
             }
             // Only runs and their proxies emit these events.
-            ExecutorEventKind::Queued { .. }
-            | ExecutorEventKind::Slots(_)
-            | ExecutorEventKind::IsolatesSerial => return,
+            ExecutorEventKind::Queued { .. } | ExecutorEventKind::IsolatesSerial => return,
             ExecutorEventKind::Finished { lease, ending }
                 if !self.deps.settings.hold_killed.is_zero() && was_killed(&ending) =>
             {

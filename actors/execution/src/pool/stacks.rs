@@ -9,7 +9,7 @@ use std::ffi::OsString;
 use std::fmt::{self, Write};
 use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use flotilla_messages::diagnosis::MAX_STACKS;
 use flotilla_messages::untrusted::{SHORT, untrusted_lines, untrusted_text};
@@ -19,8 +19,6 @@ use flotilla_os::process::{
     Worker,
 };
 
-/// The most time that one failure may spend in a debugger.
-const MAX_DEBUGGER_TIME: Duration = Duration::from_secs(20);
 /// The most processes of a hang that a debugger attaches to.
 const MAX_ATTACHED: usize = 8;
 /// The most threads that are listed of one process.
@@ -77,7 +75,7 @@ impl StackBudget {
 enum DebuggerError {
     #[error("No stacks: found no debugger. Install gdb to get them.")]
     NotInstalled,
-    #[error("No stacks: {0} did not finish in {max} s.", max = MAX_DEBUGGER_TIME.as_secs())]
+    #[error("No stacks: {0} did not finish in {max} s.", max = Stacks::MAX_TIME.as_secs())]
     TimedOut(&'static str),
     #[error("No stacks: the run is ending.")]
     Stopped,
@@ -109,7 +107,7 @@ impl HangInspector for StackCollector<'_> {
         if !self.budget.claim() {
             return;
         }
-        let deadline = Instant::now() + MAX_DEBUGGER_TIME;
+        let deadline = Instant::now() + Stacks::MAX_TIME;
         let processes = hang.freeze();
         let mut text = String::from("Processes at the time limit:\n");
         text.extend(processes.iter().map(describe));
@@ -195,7 +193,7 @@ impl StackCollector<'_> {
             words.push("/usr/bin/env".into());
             words.extend_from_slice(self.launch.argv);
         }
-        let deadline = Instant::now() + MAX_DEBUGGER_TIME;
+        let deadline = Instant::now() + Stacks::MAX_TIME;
         let (debugger, output) = self.run_first([(GDB, for_gdb), (LLDB, for_lldb)], deadline)?;
         let printed = output.stdout.text();
         // The test prints into the same stream, so only whole lines of the debuggers count.

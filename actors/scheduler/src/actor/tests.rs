@@ -136,6 +136,7 @@ fn run_with(manner: Manner) -> (Summary, Vec<EventKind>) {
             executor: BOB,
             place,
             credit: 8,
+            slots: None,
             max_heavy: 1,
             orders,
         });
@@ -150,6 +151,7 @@ fn run_with(manner: Manner) -> (Summary, Vec<EventKind>) {
             executor: HERE,
             place,
             credit,
+            slots: None,
             max_heavy: 1,
             orders,
         });
@@ -279,6 +281,7 @@ fn the_case_of_a_test_that_nobody_can_run_is_read_on_a_thread_of_its_own() {
             executor: HERE,
             place: Place::Local,
             credit: 2,
+            slots: None,
             max_heavy: 1,
             orders,
         });

@@ -35,6 +35,8 @@ pub enum Input {
         place: Place,
         /// Maximum number of leases that it has at a time.
         credit: usize,
+        /// The number of tests that it runs at a time. If that is not known, it is guessed from the credit.
+        slots: Option<usize>,
         /// Maximum number of HEAVY tests among these; 0 counts as 1.
         max_heavy: usize,
     },

@@ -180,11 +180,11 @@ pub(super) struct Executor {
     /// The executor's speed in earlier runs: the number of tests that it finished while one slot of this machine finished one.
     pub(super) rated: Option<f64>,
     /// The number of its slots, as reported, or guessed from its first credit.
-    pub(super) guessed_slots: usize,
+    guessed_slots: usize,
 }
 
 impl Executor {
-    pub(super) fn new(place: Place, credit: usize, max_heavy: usize) -> Self {
+    pub(super) fn new(place: Place, credit: usize, slots: Option<usize>, max_heavy: usize) -> Self {
         Self {
             place,
             credit,
@@ -208,7 +208,7 @@ impl Executor {
             busy: 0.0,
             busy_since: None,
             rated: None,
-            guessed_slots: (credit / 3).max(1),
+            guessed_slots: slots.unwrap_or(credit / 3).max(1),
         }
     }
 
@@ -384,7 +384,7 @@ mod tests {
     #[test]
     fn slots_are_guessed_and_then_seen() {
         let now = Instant::now();
-        let mut executor = Executor::new(Place::Local, 9, 1);
+        let mut executor = Executor::new(Place::Local, 9, None, 1);
         assert_eq!(executor.slots(), 3);
         for _ in 0..6 {
             executor.count_lease(now, FREE);
@@ -397,7 +397,7 @@ mod tests {
     #[test]
     fn slots_that_the_owner_takes_and_gives_back_are_seen() {
         let now = Instant::now();
-        let mut executor = Executor::new(Place::Local, 12, 1);
+        let mut executor = Executor::new(Place::Local, 12, None, 1);
         for _ in 0..12 {
             executor.count_lease(now, FREE);
         }
@@ -416,7 +416,7 @@ mod tests {
     #[test]
     fn a_longer_queue_does_not_mean_more_slots() {
         let now = Instant::now();
-        let mut executor = Executor::new(Place::Local, 10, 1);
+        let mut executor = Executor::new(Place::Local, 10, None, 1);
         executor.credit = 400;
         assert_eq!(executor.slots(), 3);
         executor.credit = 3;
@@ -427,7 +427,7 @@ mod tests {
     #[test]
     fn what_earlier_runs_have_shown_is_where_the_rate_begins() {
         let begun = Instant::now();
-        let mut executor = Executor::new(Place::Local, 9, 1);
+        let mut executor = Executor::new(Place::Local, 9, None, 1);
         executor.rated = Some(0.75);
         assert!(
             (executor.rate(begun, 0.1) - 7.5).abs() < 1e-9,
@@ -452,7 +452,7 @@ mod tests {
     #[test]
     fn the_rate_approaches_what_is_done() {
         let begun = Instant::now();
-        let mut executor = Executor::new(Place::Local, 9, 1);
+        let mut executor = Executor::new(Place::Local, 9, None, 1);
         assert!((executor.rate(begun, 0.1) - 30.0).abs() < 1e-9);
         for i in 1..=1000_u64 {
             executor.count_lease(begun + Duration::from_millis(50 * (i - 1)), FREE);

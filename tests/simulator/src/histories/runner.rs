@@ -35,6 +35,7 @@ const INFRA_WAIT: Duration = Duration::from_secs(60);
 const LIMITS: PeerLimits = PeerLimits {
     output_cap: flotilla_messages::ExecSettings::DEFAULT_OUTPUT_CAP,
     timeout: Duration::from_secs(30),
+    debugger_time: Duration::ZERO,
 };
 /// More blobs than a history can damage.
 const BLOBS: usize = 10;
@@ -153,6 +154,7 @@ impl Runner {
             executor: LOCAL,
             place: Place::Local,
             credit,
+            slots: None,
             max_heavy: 1,
         }));
         room.post(Step::Peers(peers::Input::Begin(targets)));
@@ -439,13 +441,9 @@ impl Proxy {
                         executor,
                         place,
                         credit,
+                        slots: Some(room.plan.machines[machine].slots.into()),
                         max_heavy: 1,
                     }));
-                    report(
-                        room,
-                        executor,
-                        ExecutorEventKind::Slots(room.plan.machines[machine].slots.into()),
-                    );
                     tell(
                         room,
                         peers::Input::Joined {

@@ -18,6 +18,7 @@ const BLOBS: usize = 10;
 const LIMITS: PeerLimits = PeerLimits {
     output_cap: 100,
     timeout: Duration::from_secs(10),
+    debugger_time: Duration::ZERO,
 };
 
 fn lease(id: u64) -> Lease {

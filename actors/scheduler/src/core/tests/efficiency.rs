@@ -140,6 +140,7 @@ impl World {
                 executor,
                 place,
                 credit,
+                slots: None,
                 max_heavy: 1,
             });
         }

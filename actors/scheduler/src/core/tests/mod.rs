@@ -188,6 +188,7 @@ impl Run {
             executor,
             place,
             credit,
+            slots: None,
             max_heavy: 1,
         })
     }

@@ -81,14 +81,23 @@ fn a_suspected_executor_keeps_what_runs_and_gets_nothing_until_it_is_back() {
 /// Regression: a peer with one slot kept three long tests while others were idle.
 #[test]
 fn tests_beyond_the_reported_slots_of_a_peer_are_taken_over() {
-    let mut run = Run::new();
-    run.join(ADA, 9);
-    run.find(plain([1, 2, 3]));
-    run.start(ADA, 1);
-    run.join(BOB, 9);
-    assert_eq!(run.at(1000).tick(), []);
-    let effects = run.report(ADA, ExecutorEventKind::Slots(1));
-    assert_eq!(effects.leases(), [(4, 3, 1), (5, 2, 1)]);
+    let taken_over = |slots| {
+        let mut run = Run::new();
+        run.handle(Input::Joined {
+            executor: ADA,
+            place: place(ADA),
+            credit: 9,
+            slots,
+            max_heavy: 1,
+        });
+        run.find(plain([1, 2, 3]));
+        run.start(ADA, 1);
+        let mut leases = run.join(BOB, 9).leases();
+        leases.extend(run.at(1000).tick().leases());
+        leases
+    };
+    assert_eq!(taken_over(None), []);
+    assert_eq!(taken_over(Some(1)), [(4, 3, 1), (5, 2, 1)]);
 }
 
 #[test]

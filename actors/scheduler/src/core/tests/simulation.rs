@@ -193,6 +193,7 @@ impl World {
             executor,
             place,
             credit,
+            slots: None,
             max_heavy,
         });
     }
@@ -700,6 +701,7 @@ fn go_through_one_by_one(thousands: u64) {
         executor: HERE,
         place: Place::Local,
         credit: 16,
+        slots: None,
         max_heavy: 1,
     };
     core.handle(Instant::now(), joined, &mut effects);
