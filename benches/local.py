@@ -124,11 +124,11 @@ def start(options, work):
         out = stub_build(tree, work / f"marking{number}")
         for program in ("d8", "inspector-test"):
             shutil.copy(engine, out / program)
-        command = on_tree(options.runner, tree, "--outdir", out, *RUN_ALL, "d8_default", "inspector")
+        command = on_tree(options.runner, tree, "--outdir", out, *RUN_ALL, "--order=listed", "d8_default", "inspector")
         delay = median(options.runs(11), lambda: until_marked(command, mark))
         # In later trees, Python evaluates the tables of V8's runner first.
         target = 100 if trees.version(tree) <= (13, 8) else 1000
-        yield Row(f"{v8_name(tree)}: until the first test starts", 1000 * delay, "ms", target)
+        yield Row(f"{v8_name(tree)}: until the first test starts, unsorted", 1000 * delay, "ms", target)
 
 
 def until_marked(command, mark):

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures a release build and prints one table. It takes about five minutes, on a machine that should be idle.
+"""Measures a release build and prints one table. It takes about fifteen minutes, on a machine that should be idle.
 
 The exit code is 1 if a target is missed or a benchmark fails. A benchmark that lacks a tree or a program is named below the table.
 """
@@ -14,6 +14,7 @@ import tempfile
 from pathlib import Path
 
 import against
+import failures
 import local
 import peers
 from measuring import Failed, Lacking, run
@@ -21,7 +22,7 @@ from measuring import Failed, Lacking, run
 HERE = Path(__file__).resolve().parent
 BEGIN = "<!-- The table begins: benches/run.py --write -->"
 END = "<!-- The table ends. -->"
-CURRENT = local.BENCHMARKS + peers.BENCHMARKS
+CURRENT = local.BENCHMARKS + failures.BENCHMARKS + peers.BENCHMARKS
 
 
 def path(text):
