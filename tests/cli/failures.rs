@@ -220,6 +220,17 @@ fn github_gets_annotations_and_a_summary() {
     );
 }
 
+#[test]
+fn the_annotation_of_a_timeout_is_at_the_line_that_the_output_names() {
+    let tree = Fixture::with(&[("a", "echo waiting at test/mjsunit/a.js:7; sleep 1000")]);
+    let mut command = tree.command(&["--no-variants", "-t1"]);
+    command
+        .env("GITHUB_ACTIONS", "true")
+        .env("GITHUB_WORKSPACE", tree.root());
+    let ran = Ran(command.output().unwrap());
+    support::says(&ran, 1, &["::error file=test/mjsunit/a.js,line=7,"]);
+}
+
 /// Regression: a test could hide words of the log, or make the job deaf to later commands.
 #[test]
 fn github_obeys_nothing_that_a_test_prints() {

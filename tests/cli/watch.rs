@@ -19,6 +19,7 @@ impl<'a> Watching<'a> {
     fn start(tree: &'a Fixture) -> Self {
         let printed = File::create(tree.path("printed")).unwrap();
         let mut command = tree.command(&["--watch", "--no-variants", "-j1"]);
+        command.arg("--junitout").arg(tree.path("junit.xml"));
         command.stdout(printed.try_clone().unwrap()).stderr(printed);
         Self {
             tree,
@@ -97,5 +98,6 @@ fn an_error_ends_only_the_first_run() {
     tree.status("[ broken");
     tree.test("a", "true;");
     assert!(watching.await_runs(2).contains("mjsunit.status"));
+    assert!(text(&tree, "junit.xml").contains("mjsunit.status"));
     watching.interrupt();
 }

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use flotilla_judge::own_line;
 use flotilla_messages::{Event, EventKind, ExitCode, Reporter, RunEnd, SourceLine, TestReport};
 
 use crate::console::Console;
@@ -264,7 +265,13 @@ impl SourcePlace {
             // The test's file cannot be read or is invalid.
             return Self::named_in(report.why.as_deref()?, &report.name.name);
         };
-        Some(match report.reason().and_then(|reason| reason.place) {
+        // The reason of a timeout or an unexpected pass has no place, but the output may name one.
+        let in_output = || {
+            let output = report.output.as_ref()?;
+            own_line(case, &output.stderr.bytes).or_else(|| own_line(case, &output.stdout.bytes))
+        };
+        let place = report.reason().and_then(|reason| reason.place);
+        Some(match place.or_else(in_output) {
             Some(SourceLine { file, line }) => Self {
                 file,
                 line: Some(line),

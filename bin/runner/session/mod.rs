@@ -184,7 +184,9 @@ fn execute(
         watched: RefCell::default(),
     };
     let signals = match &session.purpose {
-        Purpose::Run(signals, logs) if cli.control.watch => return session.watch(signals, logs),
+        Purpose::Run(signals, logs) if cli.control.watch => {
+            return session.watch(signals, logs, unstarted);
+        }
         Purpose::Run(signals, _) if cli.control.until_fail => signals,
         _ => {
             return session.round(Round {
@@ -253,7 +255,12 @@ struct Session<'a> {
 
 impl Session<'_> {
     /// Runs the tests, and again after each change, until a signal comes.
-    fn watch(&self, signals: &InterruptWatch, logs: &EventLogs) -> Result<ExitCode, AppError> {
+    fn watch(
+        &self,
+        signals: &InterruptWatch,
+        logs: &EventLogs,
+        unstarted: &Unstarted,
+    ) -> Result<ExitCode, AppError> {
         loop {
             let deadline = Deadline::after(self.settings.total_timeout_sec);
             match self.round(Round {
@@ -264,7 +271,10 @@ impl Session<'_> {
                 Ok(_) => {}
                 Err(error) if self.watched.borrow().is_empty() => return Err(error),
                 // The next build or edit may mend it.
-                Err(error) => notice!("runner: {error}"),
+                Err(error) => {
+                    notice!("runner: {error}");
+                    unstarted.failed(&error);
+                }
             }
 
             logs.keep_record();

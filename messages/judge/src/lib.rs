@@ -40,6 +40,6 @@ pub use checks::{matches_anything, pattern_problem, with_google_test};
 pub use difference::difference;
 pub use judging::{Judging, LongStream, judge, remove_reports};
 pub use python_regex::{PythonPattern, PythonPatternError};
-pub use reason::{Failure, has_native_stack};
+pub use reason::{Failure, has_native_stack, own_line};
 pub use template::TemplateError;
 pub use test262::{HostPatternError, check_uncaught};

@@ -90,7 +90,7 @@ impl Failure<'_> {
         let mut reason = found.unwrap_or_else(|| Reason::parse(self.why));
         reason.place = reason
             .place
-            .or_else(|| printed.iter().find_map(|text| self.own_line(text)))
+            .or_else(|| printed.iter().find_map(|text| own_line(self.case, text)))
             .or_else(|| self.line_with_message(&reason.message))
             .or_else(|| self.first_differing_line());
         reason
@@ -149,7 +149,7 @@ impl Failure<'_> {
         }
         let place = self.captured_line(&found);
         Some(Reason {
-            place: place.or_else(|| self.own_line(&text[whole.start()..])),
+            place: place.or_else(|| own_line(self.case, &text[whole.start()..])),
             message: untrusted_text(message, MAX_MESSAGE),
         })
     }
@@ -187,20 +187,6 @@ impl Failure<'_> {
         Some(SourceLine {
             file: untrusted_text(file, MAX_MESSAGE),
             line,
-        })
-    }
-
-    /// Returns the first line of the test's own file that a text names. In a stack, that is the
-    /// call of the assertion, below the frames of the harness.
-    fn own_line(&self, text: &[u8]) -> Option<SourceLine> {
-        let file = self.case.source_file()?;
-        // The stacks of mjsunit have `a.js 12:1`.
-        let pattern = format!(r"{}(?::([0-9]+)| ([0-9]+):)", regex::escape(file));
-        let found = compile(&pattern, true).ok()?.captures(text)?;
-        let (_, [line]) = found.extract();
-        Some(SourceLine {
-            file: file.to_owned(),
-            line: std::str::from_utf8(line).ok()?.parse().ok()?,
         })
     }
 
@@ -251,6 +237,20 @@ impl Failure<'_> {
             line,
         })
     }
+}
+
+/// Returns the first line of the test's own file that a text names. In a stack, that is the call of
+/// the assertion, below the frames of the harness.
+pub fn own_line(case: &TestCase, text: &[u8]) -> Option<SourceLine> {
+    let file = case.source_file()?;
+    // The stacks of mjsunit have `a.js 12:1`.
+    let pattern = format!(r"{}(?::([0-9]+)| ([0-9]+):)", regex::escape(file));
+    let found = compile(&pattern, true).ok()?.captures(text)?;
+    let (_, [line]) = found.extract();
+    Some(SourceLine {
+        file: file.to_owned(),
+        line: std::str::from_utf8(line).ok()?.parse().ok()?,
+    })
 }
 
 /// Returns the lines of a difference without its title and the names of its two sides.

@@ -90,6 +90,11 @@ pub trait SuiteKind: fmt::Debug + Send + Sync {
         true
     }
 
+    /// True if the words in a test's source tell it from other tests, so that they can be matched with a change.
+    fn has_distinctive_sources(&self) -> bool {
+        true
+    }
+
     /// True if the tests' sources determine which instances the tests have, and whether they are skipped.
     fn sources_choose(&self) -> bool {
         false

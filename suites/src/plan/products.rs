@@ -221,10 +221,9 @@ impl Products {
         tree.source(own)
     }
 
-    /// Reads a test's source if its words tell it from other tests. The tests of test262 quote the specification and
-    /// each other, while their paths say exactly what they test.
+    /// Reads a test's source if its words tell it from other tests.
     pub fn distinctive_source(&self, id: CaseId) -> Option<Vec<u8>> {
-        if self.instance(id)?.test.suite.name == "test262" {
+        if !self.instance(id)?.test.suite.kind.has_distinctive_sources() {
             return None;
         }
         self.source(id)

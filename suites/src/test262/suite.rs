@@ -84,6 +84,11 @@ impl SuiteKind for Arc<Test262Suite> {
         false
     }
 
+    /// The tests quote the specification and each other, while their paths say exactly what they test.
+    fn has_distinctive_sources(&self) -> bool {
+        false
+    }
+
     fn sources_choose(&self) -> bool {
         true
     }
