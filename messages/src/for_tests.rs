@@ -1,17 +1,31 @@
 //! What the tests of several crates share; there with the feature `for-tests` only, which no program turns on.
 
-use std::io::Write;
+use std::io::{Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::Duration;
+use std::time::{Duration};
+use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 
-use crate::{
-    Arg, Captured, CaseId, ChangedInputs, Exit, ListCommand, ListOutput, ListRunner, Outcome,
-    Output, Place, Program, TestCase, TestName, TestReport, Times,
-};
+use crate::{Arg, Captured, CaseId, ChangedInputs, Exit, ListCommand, ListOutput, ListRunner, Outcome, Output, Place, Program, TestCase, TestName, TestReport, Times};
 
 /// The environment variable that turns tests that cannot run here into failures. `.ci/full` sets it.
 pub const NO_SKIPS: &str = "FLOTILLA_NO_SKIPS";
+
+/// Returns a UDP port that the daemons of one test can share, and that stays free until they bind it.
+///
+/// A port that the kernel has chosen would not do: once it is released, any socket may get it. So this one is below
+/// the ports that the kernel hands out, and the TCP port of the same number reserves it until the process ends.
+pub fn reserved_udp_port() -> u16 {
+    for port in 20_000..32_768 {
+        if let Ok(reservation) = TcpListener::bind((Ipv4Addr::LOCALHOST, port))
+            && UdpSocket::bind((Ipv4Addr::UNSPECIFIED, port)).is_ok()
+        {
+            std::mem::forget(reservation);
+            return port;
+        }
+    }
+    unreachable!("thousands of ports are in use")
+}
 
 impl TestCase {
     /// The test `NAME` of the suite `s`, in its default variant: the built-in shell runs `test/NAME.js`, and exit

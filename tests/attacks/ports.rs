@@ -1,30 +1,29 @@
 //! Attacks on the ports, the log and the list of peers of the real `peerd`, by strangers and by other local users.
 
 use std::fs::{self, File, Permissions};
-use std::io::Read;
+use std::io::{Read};
 use std::net::{SocketAddr, UdpSocket};
-use std::os::unix::fs::PermissionsExt;
-use std::os::unix::net::UnixStream;
-use std::os::unix::process::CommandExt;
+use std::os::unix::fs::{PermissionsExt};
+use std::os::unix::net::{UnixStream};
+use std::os::unix::process::{CommandExt};
 use std::process::{Command, Stdio};
-use std::rc::Rc;
-use std::time::Duration;
+use std::rc::{Rc};
+use std::time::{Duration};
 
 use actix::{Actor, Context, Handler};
-use ed25519_dalek::SigningKey;
-use flotilla_messages::for_tests::skipped;
-use flotilla_messages::port::status::StatusMessage;
-use flotilla_messages::statement::Statement;
-use flotilla_messages::wire::Hello;
+use ed25519_dalek::{SigningKey};
+use flotilla_messages::for_tests::{skipped, reserved_udp_port};
+use flotilla_messages::port::status::{StatusMessage};
+use flotilla_messages::statement::{Statement};
+use flotilla_messages::wire::{Hello};
 use flotilla_messages::{Datagram, DatagramKind, Fingerprint, Presence};
 use flotilla_net::link::{Admission, Link, LinkEvent, LinkNews, SendMessage, Settings, Tls};
-use flotilla_net::trust::TrustedKeys;
-use flotilla_os::unix_seconds;
+use flotilla_net::trust::{TrustedKeys};
+use flotilla_os::{unix_seconds};
 use rustix::process::{Resource, Rlimit, Uid, geteuid, getrlimit, setrlimit};
-use serde_json::Value;
+use serde_json::{Value};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
-
 use support::machine::{Machine, failed, succeeded, until};
 use support::{Fixture, Ran};
 
@@ -353,11 +352,7 @@ fn announced_keys_neither_bury_a_trusted_peer_nor_delay_announcements() {
     let friend = Machine::new();
     machine.done(&["approve", &friend.pem()]);
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-    let shared = UdpSocket::bind("0.0.0.0:0")
-        .unwrap()
-        .local_addr()
-        .unwrap()
-        .port();
+    let shared = reserved_udp_port();
     let listener = UdpSocket::bind("127.0.0.1:0").unwrap();
     let peers = format!("peers = [\"{}\"]", listener.local_addr().unwrap());
     let settings =

@@ -1,21 +1,22 @@
 //! Peers in one process: real daemons on 127.0.0.1 with real TCP, TLS and UDP, and cables between them that can be cut
 //! and restored.
 
-use std::collections::BTreeMap;
-use std::net::{SocketAddr, UdpSocket};
-use std::rc::Rc;
+use std::collections::{BTreeMap};
+use std::net::{SocketAddr};
+use std::rc::{Rc};
 use std::time::{Duration, Instant};
 
-use flotilla_cluster::daemon_client::Client;
+use flotilla_cluster::daemon_client::{Client};
 use flotilla_daemon::registry::{GetPeers, PeerSnapshot};
 use flotilla_daemon::work::{Patience, WorkSettings};
 use flotilla_daemon::{Addresses, Daemon, Route, Settings, UdpSettings};
 use flotilla_messages::port::local::{LinkView, PeerView};
 use flotilla_messages::{Extent, Fingerprint};
 use flotilla_net::discovery::{Interfaces, Network};
-use flotilla_net::link::Timing;
+use flotilla_net::link::{Timing};
 use flotilla_net::trust::identity::{Home, Identity};
 use flotilla_net::trust::{Command, CommandError, CommandOutcome, GetStandings};
+use flotilla_messages::for_tests::{reserved_udp_port};
 
 use crate::cables::{Cable, Cables};
 
@@ -38,20 +39,12 @@ pub struct Peer {
     pub key: [u8; 32],
 }
 
-/// Returns a UDP port that is not in use.
-fn free_udp_port() -> u16 {
-    UdpSocket::bind(("127.0.0.1", 0))
-        .unwrap()
-        .local_addr()
-        .unwrap()
-        .port()
-}
 
 impl Cluster {
     /// Creates this many peers, which nobody trusts, without starting them.
     pub fn new(peers: usize) -> Self {
         let network = Network {
-            port: free_udp_port(),
+            port: reserved_udp_port(),
             interfaces: Interfaces::Only(vec!["lo".to_owned()]),
             ..Network::default()
         };

@@ -4,12 +4,13 @@ use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::time::{Duration, Instant};
 
 use actix::{Actor, Addr, Context, Handler};
-use ed25519_dalek::SigningKey;
-use flotilla_messages::datagram::DATAGRAM_SIZE;
+use ed25519_dalek::{SigningKey};
+use flotilla_messages::datagram::{DATAGRAM_SIZE};
 use flotilla_messages::{Datagram, DatagramKind, Fingerprint, Label, MachineName, Presence};
+use flotilla_messages::for_tests::{reserved_udp_port};
 
-use super::*;
-use crate::membership::Why;
+use super::{*};
+use crate::membership::{Why};
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -49,14 +50,6 @@ struct Host {
     registry: Addr<Registry>,
 }
 
-/// Returns a port that is free now, for the peers of one test to share.
-fn free_port() -> u16 {
-    UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))
-        .unwrap()
-        .local_addr()
-        .unwrap()
-        .port()
-}
 
 fn on_loopback(port: u16) -> Network {
     Network {
@@ -148,7 +141,7 @@ fn announcement_from(seed: u8, sequence: u64, unicast_port: u16) -> Vec<u8> {
 
 #[actix_rt::test]
 async fn several_peers_on_one_host_see_each_other_change_and_leave() {
-    let port = free_port();
+    let port = reserved_udp_port();
     let hosts: Vec<Host> = (1..=3)
         .map(|seed| host(seed, on_loopback(port), Vec::new()))
         .collect();
@@ -207,7 +200,7 @@ async fn several_peers_on_one_host_see_each_other_change_and_leave() {
 
 #[actix_rt::test]
 async fn forged_replayed_and_foreign_datagrams_are_ignored_and_counted() {
-    let port = free_port();
+    let port = reserved_udp_port();
     let one = host(11, on_loopback(port), Vec::new());
     let stranger = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let own = SocketAddr::from((Ipv4Addr::LOCALHOST, one.census().await.unicast_port));
@@ -256,7 +249,7 @@ async fn forged_replayed_and_foreign_datagrams_are_ignored_and_counted() {
 /// to the host.
 #[actix_rt::test]
 async fn a_reply_is_never_larger_than_what_asked_for_it_and_noise_has_none() {
-    let one = host(15, on_loopback(free_port()), Vec::new());
+    let one = host(15, on_loopback(reserved_udp_port()), Vec::new());
     let own = SocketAddr::from((Ipv4Addr::LOCALHOST, one.census().await.unicast_port));
     let bind = async || {
         tokio::net::UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))
@@ -307,8 +300,8 @@ async fn a_reply_is_never_larger_than_what_asked_for_it_and_noise_has_none() {
 #[actix_rt::test]
 async fn peers_without_a_common_group_find_each_other_by_a_static_address() {
     // Different ports simulate a network without multicast and broadcast.
-    let here = free_port();
-    let there = free_port();
+    let here = reserved_udp_port();
+    let there = reserved_udp_port();
     let other = host(21, on_loopback(there), Vec::new());
     let one = host(
         22,
@@ -328,7 +321,7 @@ async fn peers_without_a_common_group_find_each_other_by_a_static_address() {
 async fn a_missing_interface_is_not_an_error() {
     let network = Network {
         interfaces: Interfaces::Only(vec!["none0".into()]),
-        ..on_loopback(free_port())
+        ..on_loopback(reserved_udp_port())
     };
     let one = host(31, network, Vec::new());
     let stranger = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
@@ -340,7 +333,7 @@ async fn a_missing_interface_is_not_an_error() {
 
 #[actix_rt::test]
 async fn a_flood_half_of_it_forged_delays_nothing_on_the_arbiter() {
-    let one = host(41, on_loopback(free_port()), Vec::new());
+    let one = host(41, on_loopback(reserved_udp_port()), Vec::new());
     let own = SocketAddr::from((Ipv4Addr::LOCALHOST, one.census().await.unicast_port));
     let flood = std::thread::spawn(move || {
         let stranger = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();

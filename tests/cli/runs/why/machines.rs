@@ -1,16 +1,15 @@
 //! Why did it run there, and why was that peer not used? With real daemons.
 
-use std::fs;
-use std::net::UdpSocket;
+use std::{fs};
 use std::process::{Child, Command, Stdio};
 
-use flotilla_messages::for_tests::skipped;
-use rustix::process::Signal;
+use flotilla_messages::for_tests::{skipped, reserved_udp_port};
+use rustix::process::{Signal};
+use support::machine::{Machine};
+use support::runs::{ended};
+use support::{Fixture, until};
 
 use super::{json, says, seconds};
-use support::machine::Machine;
-use support::runs::ended;
-use support::{Fixture, until};
 
 /// A test that keeps a job slot until the tree has a file `go`. On a peer, where `FIXTURE` is not set, it never ends.
 const HELD: &str = "until [ -e \"$FIXTURE/go\" ]; do sleep 0.05; done";
@@ -136,11 +135,7 @@ fn not_used_because_it_is_not_trusted() {
     let stranger = Machine::new();
     let port = format!(
         "discovery.port={}",
-        UdpSocket::bind("127.0.0.1:0")
-            .unwrap()
-            .local_addr()
-            .unwrap()
-            .port()
+        reserved_udp_port()
     );
     for machine in [&own, &stranger] {
         let settings = [
