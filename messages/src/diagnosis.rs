@@ -125,7 +125,9 @@ impl fmt::Display for Comparison {
             Self::New => "new",
             Self::AlreadyFailing | Self::Excused => "already failing",
             Self::Flaky => "flaky",
-            Self::NotStarted => "not compared, as the baseline cannot run it",
+            Self::NotStarted => {
+                "not compared, as the baseline's program is the same or does not start"
+            }
         })
     }
 }

@@ -1,12 +1,15 @@
 //! What the tests of several crates share; there with the feature `for-tests` only, which no program turns on.
 
-use std::io::{Write};
+use std::io::Write;
+use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::{Duration};
-use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+use std::time::Duration;
 
-use crate::{Arg, Captured, CaseId, ChangedInputs, Exit, ListCommand, ListOutput, ListRunner, Outcome, Output, Place, Program, TestCase, TestName, TestReport, Times};
+use crate::{
+    Arg, Captured, CaseId, ChangedInputs, Exit, ListCommand, ListOutput, ListRunner, Outcome,
+    Output, Place, Program, TestCase, TestName, TestReport, Times,
+};
 
 /// The environment variable that turns tests that cannot run here into failures. `.ci/full` sets it.
 pub const NO_SKIPS: &str = "FLOTILLA_NO_SKIPS";

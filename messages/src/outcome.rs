@@ -361,6 +361,13 @@ impl Output {
         self.diagnosis.as_ref()?.baseline
     }
 
+    /// Whether a shell or the loader has given up before the program began, so that the output says nothing about it.
+    pub fn shows_no_start(&self) -> bool {
+        // glibc's loader ends with exit code 1 if a library is too old.
+        let lacks_version = self.stderr.text().contains("' not found (required by ");
+        lacks_version || matches!(self.exit, Exit::Code(126 | 127))
+    }
+
     /// The processes that the test left behind, as text: `sleep (pid 4711), sh (pid 4712)`. `None` if there were none.
     pub fn leftovers(&self) -> Option<String> {
         let names: Vec<String> = self.left_behind.iter().map(ToString::to_string).collect();

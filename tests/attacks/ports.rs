@@ -1,31 +1,31 @@
 //! Attacks on the ports, the log and the list of peers of the real `peerd`, by strangers and by other local users.
 
 use std::fs::{self, File, Permissions};
-use std::io::{Read};
+use std::io::Read;
 use std::net::{SocketAddr, UdpSocket};
-use std::os::unix::fs::{PermissionsExt};
-use std::os::unix::net::{UnixStream};
-use std::os::unix::process::{CommandExt};
+use std::os::unix::fs::PermissionsExt;
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
-use std::rc::{Rc};
-use std::time::{Duration};
+use std::rc::Rc;
+use std::time::Duration;
 
 use actix::{Actor, Context, Handler};
-use ed25519_dalek::{SigningKey};
-use flotilla_messages::for_tests::{skipped, reserved_udp_port};
-use flotilla_messages::port::status::{StatusMessage};
-use flotilla_messages::statement::{Statement};
-use flotilla_messages::wire::{Hello};
+use ed25519_dalek::SigningKey;
+use flotilla_messages::for_tests::{reserved_udp_port, skipped};
+use flotilla_messages::port::status::StatusMessage;
+use flotilla_messages::statement::Statement;
+use flotilla_messages::wire::Hello;
 use flotilla_messages::{Datagram, DatagramKind, Fingerprint, Presence};
 use flotilla_net::link::{Admission, Link, LinkEvent, LinkNews, SendMessage, Settings, Tls};
-use flotilla_net::trust::{TrustedKeys};
-use flotilla_os::{unix_seconds};
+use flotilla_net::trust::TrustedKeys;
+use flotilla_os::unix_seconds;
 use rustix::process::{Resource, Rlimit, Uid, geteuid, getrlimit, setrlimit};
-use serde_json::{Value};
-use tokio::net::{TcpSocket, TcpStream};
-use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+use serde_json::Value;
 use support::machine::{Machine, failed, succeeded, until};
 use support::{Fixture, Ran};
+use tokio::net::{TcpSocket, TcpStream};
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
 /// A user who owns nothing.
 const OTHER_USER: u32 = 54_321;

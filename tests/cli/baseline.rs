@@ -17,15 +17,20 @@ fn failures_are_new_already_failing_or_flaky() {
         ("old", "exit 1"),
         ("worse", "[ -n \"$OLD\" ] || kill -SEGV $$; exit 1"),
         ("flaky", "[ -e once ] || { : >once; exit 1; }"),
+        (
+            "moved",
+            "echo \"test/mjsunit/moved.js:1$OLD: Error: no\"; exit 1",
+        ),
         ("fine", "echo $OLD. >>fine"),
     ]);
     let lines = [
         "mjsunit/broken (default): FAIL (new): ",
         "mjsunit/old (default): FAIL (already failing): ",
         "mjsunit/worse (default): CRASH (new): ",
+        "mjsunit/moved (default): FAIL (new): ",
         "mjsunit/flaky (default): FAIL (flaky): ",
-        "Failures compared with the baseline: 2 new; 1 already failing; 1 flaky.",
-        "1 passed, 4 failed",
+        "Failures compared with the baseline: 3 new; 1 already failing; 1 flaky.",
+        "1 passed, 5 failed",
     ];
     says(
         &tree.subcommand(&["--no-variants", "--baseline=old"]),
@@ -91,7 +96,10 @@ fn a_baseline_that_does_not_start_excuses_nothing() {
         says(
             &with("old/d8"),
             1,
-            &["1 not compared, as the baseline cannot run it", "1 failed"],
+            &[
+                "1 not compared, as the baseline's program is the same or does not start",
+                "1 failed",
+            ],
         );
     }
     says(&with("out"), 1, &["1 not compared"]);
@@ -112,5 +120,21 @@ fn a_baseline_that_does_not_start_excuses_nothing() {
         &tree.subcommand(&["--baseline=old", "--sandbox"]),
         2,
         &["cannot be used with --sandbox"],
+    );
+}
+
+#[test]
+fn an_engine_does_not_replace_the_interpreter_of_a_script() {
+    let tree = Fixture::empty();
+    tree.file(
+        "test/own/suite.toml",
+        "kind = 'files'\nfiles = '*.sh'\ncommand = 'sh {file}'\n",
+    );
+    tree.file("test/own/a.sh", "exit 7");
+    tree.program("old/calc", "#!/bin/sh\n");
+    says(
+        &tree.subcommand(&["--baseline=old/calc"]),
+        1,
+        &["1 not compared"],
     );
 }

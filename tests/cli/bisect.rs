@@ -119,13 +119,16 @@ fn what_cannot_be_bisected_is_refused() {
         2,
         &["the tests do not pass at --good main~2"],
     );
-    for revision in ["--good=nope", "--good=main"] {
-        says(
-            &bisect(&tree, BUILD, &[revision]),
-            2,
-            &["is no commit before"],
-        );
-    }
+    says(
+        &bisect(&tree, BUILD, &["--good=nope"]),
+        2,
+        &["there is no revision 'nope'"],
+    );
+    says(
+        &bisect(&tree, BUILD, &["--good=main"]),
+        2,
+        &["is no commit before"],
+    );
     says(
         &bisect(&tree, "false", &["--good=main~8"]),
         2,
@@ -156,6 +159,48 @@ fn what_cannot_be_bisected_is_refused() {
         2,
         &["in a git repository"],
     );
+}
+
+#[test]
+fn a_commit_whose_engine_does_not_start_is_skipped() {
+    let tree = history(&format!("[ $(cat out/number) != 2 ] || exit 127; {FAILS}"));
+    let ran = bisect(&tree, BUILD, &["--good=main~6"]);
+    says(
+        &ran,
+        2,
+        &["skipped: the program of mjsunit/young (default) did not start"],
+    );
+}
+
+#[test]
+fn neither_an_ignored_file_nor_a_report_of_the_user_is_overwritten() {
+    let tree = history(FAILS);
+    tree.file("local.cfg", "old");
+    tree.commit("Track the settings");
+    tree.git(&["rm", "--quiet", "local.cfg"]);
+    tree.file("runner.toml", "junitout = 'out/junit.xml'\n");
+    tree.commit("Ignore the settings");
+    tree.file(".git/info/exclude", "local.cfg\n");
+    tree.file("local.cfg", "mine");
+    tree.file("out/junit.xml", "mine");
+    says(
+        &bisect(&tree, BUILD, &["--good=main~10"]),
+        2,
+        &["move them away:\nlocal.cfg"],
+    );
+    for file in ["local.cfg", "out/junit.xml"] {
+        assert_eq!(support::runs::text(&tree, file), "mine");
+    }
+}
+
+#[test]
+fn nothing_is_discarded_before_another_commit_is_needed() {
+    let tree = history(FAILS);
+    let ran = Ran(start(&tree, "echo edit >number; false", &[])
+        .wait_with_output()
+        .unwrap());
+    says(&ran, 2, &["cannot test the commit"]);
+    assert_eq!(support::runs::text(&tree, "number"), "edit\n");
 }
 
 /// Starts a bisection, and returns it once the build or the test hangs at the commit with this number.

@@ -105,6 +105,21 @@ fn the_change_is_the_working_tree_or_else_the_last_commit() {
 }
 
 #[test]
+fn renamed_and_untracked_tests_and_those_with_accents_count_as_edited() {
+    let tree = tree();
+    add(&tree, "zé", "");
+    tree.init_repository();
+    add(&tree, "zé", "true");
+    assert_eq!(first(&tree, &[]), "zé");
+    tree.commit("Edit");
+    add(&tree, "young", "");
+    assert_eq!(first(&tree, &["--changes=HEAD"]), "young");
+    tree.commit("Add");
+    tree.git(&["mv", "test/mjsunit/b.js", "test/mjsunit/y.js"]);
+    assert_eq!(first(&tree, &[]), "b");
+}
+
+#[test]
 fn the_change_is_that_of_the_engines_repository() {
     let engine = tree();
     engine.init_repository();

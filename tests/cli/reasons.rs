@@ -69,6 +69,14 @@ fn a_suite_adds_patterns_and_no_hidden_file_is_quoted() {
         &["FAIL: .env:1: too big"],
     );
     assert!(!text(&tree, "events.ndjson").contains("secret"));
+    std::os::unix::fs::symlink(".env", tree.path("link")).unwrap();
+    tree.file("test/own/a.sh", "echo oops link 1 too big; exit 1");
+    says(
+        &tree.subcommand(&["--events=events.ndjson"]),
+        1,
+        &["FAIL: link:1: too big"],
+    );
+    assert!(!text(&tree, "events.ndjson").contains("secret"));
     tree.file("test/own/suite.toml", format!("{suite}reasons = '('"));
     says(
         &tree.run(&[]),

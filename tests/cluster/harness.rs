@@ -1,22 +1,22 @@
 //! Peers in one process: real daemons on 127.0.0.1 with real TCP, TLS and UDP, and cables between them that can be cut
 //! and restored.
 
-use std::collections::{BTreeMap};
-use std::net::{SocketAddr};
-use std::rc::{Rc};
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use flotilla_cluster::daemon_client::{Client};
+use flotilla_cluster::daemon_client::Client;
 use flotilla_daemon::registry::{GetPeers, PeerSnapshot};
 use flotilla_daemon::work::{Patience, WorkSettings};
 use flotilla_daemon::{Addresses, Daemon, Route, Settings, UdpSettings};
+use flotilla_messages::for_tests::reserved_udp_port;
 use flotilla_messages::port::local::{LinkView, PeerView};
 use flotilla_messages::{Extent, Fingerprint};
 use flotilla_net::discovery::{Interfaces, Network};
-use flotilla_net::link::{Timing};
+use flotilla_net::link::Timing;
 use flotilla_net::trust::identity::{Home, Identity};
 use flotilla_net::trust::{Command, CommandError, CommandOutcome, GetStandings};
-use flotilla_messages::for_tests::{reserved_udp_port};
 
 use crate::cables::{Cable, Cables};
 
@@ -38,7 +38,6 @@ pub struct Peer {
     pub fingerprint: Fingerprint,
     pub key: [u8; 32],
 }
-
 
 impl Cluster {
     /// Creates this many peers, which nobody trusts, without starting them.

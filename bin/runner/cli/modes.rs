@@ -194,6 +194,10 @@ options! {
         #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "list_format", "cat", "debugger"], help_heading = heading::REPORTS)]
         pub events: Option<PathBuf>,
 
+        /// Write none of the reports that the configuration asks for. The runs of a bisection have this option.
+        [harmless] #[arg(long, hide = true, help_heading = heading::REPORTS)]
+        pub no_report_files: bool,
+
         /// Append a line for each verdict to this file.
         [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         pub ci_test_completion: Option<PathBuf>,

@@ -147,7 +147,7 @@ fn apply_variant_shorthands(cli: &Cli, settings: &mut Settings) {
     }
 }
 
-/// Applies what `--stress`, `--until-fail`, `--baseline`, `--watch` and `--no-capture` imply.
+/// Applies what `--stress`, `--until-fail`, `--baseline`, `--watch` and similar options imply.
 fn apply_modes(cli: &Cli, settings: &mut Settings) {
     if cli.special.is_stress() {
         // Failures are counted, so none ends the run.
@@ -160,6 +160,12 @@ fn apply_modes(cli: &Cli, settings: &mut Settings) {
     if cli.control.baseline.is_some() {
         // Only this machine has the baseline, so each failure of a peer must run here as well.
         settings.confirm_failures = Some(Confirm::All);
+    }
+    if cli.control.no_report_files {
+        settings.json_test_results = None;
+        settings.junitout = None;
+        settings.logfile = None;
+        settings.write_expectations = None;
     }
     if cli.control.watch {
         // The next run is for the new engine.

@@ -66,8 +66,8 @@ pub fn find(path: &Path, excuses: bool, tree: &Products) -> Result<Baseline, Bas
         .to_str()
         .ok_or_else(|| BaselineError::NotText(path.clone()))?;
     let descriptions = tree.descriptions();
-    let programs = descriptions.iter().flat_map(|one| one.engine.split(", "));
-    let programs: Vec<&str> = programs.map(file_name).collect();
+    let paths = Vec::from_iter(descriptions.iter().flat_map(|one| one.engine.split(", ")));
+    let programs: Vec<&str> = paths.iter().copied().map(file_name).collect();
     if is_dir {
         if !programs.iter().any(|name| path.join(name).is_file()) {
             return Err(BaselineError::NoEngine(path, programs.join(", ")));
@@ -82,8 +82,9 @@ pub fn find(path: &Path, excuses: bool, tree: &Products) -> Result<Baseline, Bas
         return Err(BaselineError::NoProgram(path));
     }
     // Tests with only one program, such as a GoogleTest binary, need not call it their engine.
-    let engine = match (&programs[..], descriptions.first()) {
-        ([only], _) => only,
+    // One outside the tree, such as `sh`, is no part of the build.
+    let engine = match (&paths[..], descriptions.first()) {
+        ([only], _) if Path::new(only).is_relative() => file_name(only),
         (_, first) => first.map_or("", |first| file_name(&first.main_engine)),
     };
     let engine = if engine == BUILTIN {

@@ -322,10 +322,11 @@ impl Session<'_> {
             .and_then(repository_of)
             .or_else(|| repository_of(root));
         let git = Git::new(root, settings);
+        let tests = left_out::test_root(root, settings);
         let change = match (&cli.control.changes, repository) {
-            (Some(name), _) => Change::named(name, &git, repository.unwrap_or(root))?,
+            (Some(name), _) => Change::named(name, &git, repository.unwrap_or(root), &tests)?,
             (None, Some(repository)) if !cli.untrusted_tree => {
-                Change::latest(git, repository, &left_out::test_root(root, settings))
+                Change::latest(git, repository, &tests)
             }
             (None, _) => Change::default(),
         };

@@ -45,12 +45,18 @@ pub struct Change {
 
 impl Change {
     /// Reads the change that `--changes` names: a file with a diff, or else a revision with which
-    /// the working tree of `repository` is compared.
+    /// the working tree of `repository` is compared. Untracked files below `tests` are part of that.
     ///
     /// # Errors
     /// [`ChangeError`]
-    pub fn named(name: &Path, git: &Git<'_>, repository: &Path) -> Result<Self, ChangeError> {
-        let diff = if name.exists() && !name.is_dir() {
+    pub fn named(
+        name: &Path,
+        git: &Git<'_>,
+        repository: &Path,
+        tests: &Path,
+    ) -> Result<Self, ChangeError> {
+        let is_file = name.exists() && !name.is_dir();
+        let diff = if is_file {
             read_diff(name)?
         } else {
             let revision = name.display().to_string();
@@ -60,11 +66,16 @@ impl Change {
                 Err(source) => return Err(ChangeError::Revision { revision, source }),
             }
         };
-        let change = diff.as_deref().and_then(Self::parse);
-        Ok(change.unwrap_or_else(|| {
-            notice!("runner: warning: --changes is ignored: the change is too large to point to any tests");
-            Self::default()
-        }))
+        let Some(mut change) = diff.as_deref().and_then(Self::parse) else {
+            notice!(
+                "runner: warning: --changes is ignored: the change is too large to point to any tests"
+            );
+            return Ok(Self::default());
+        };
+        if !is_file {
+            change.add_untracked(git, tests);
+        }
+        Ok(change)
     }
 
     /// Asks git for the latest change in `repository`. Untracked files below `tests` are part of it.
@@ -80,12 +91,16 @@ impl Change {
             }
             Err(error) => log::info!("no change orders the tests: {error}"),
         }
+        change.add_untracked(&git, tests);
+        change
+    }
+
+    fn add_untracked(&mut self, git: &Git<'_>, tests: &Path) {
         match git.untracked(tests) {
-            Ok(files) if files.len() <= MAX_FILES => change.files.extend(files),
+            Ok(files) if files.len() <= MAX_FILES => self.files.extend(files),
             Ok(_) => {}
             Err(error) => log::info!("no untracked tests are known: {error}"),
         }
-        change
     }
 
     /// Reads a unified diff; `None` if it changes too many files.
@@ -106,8 +121,10 @@ impl Change {
                 change.files.insert(file);
             } else if line.starts_with(b"@@") {
                 change.add_words(function_name(line), 1.0);
+            } else if let Some(name) = line.strip_prefix(b"rename to ") {
+                change.files.insert(flotilla_os::os_string(name).into());
             } else if line.starts_with(b"diff ") {
-                // Binary and renamed files have only this line.
+                // A binary file has only this line.
                 headers += 1;
             } else if matches!(line, [b'+' | b'-', ..]) && !line.starts_with(b"--- ") {
                 change.add_words(line, LINE_WEIGHT);

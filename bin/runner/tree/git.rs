@@ -110,6 +110,8 @@ impl<'a> Git<'a> {
         let (mut session, top) = self.session(dir)?;
         let env = session.without_filters(&top)?;
         let options = [
+            "-c",
+            "core.quotePath=false",
             "diff",
             "--unified=0",
             "--no-color",

@@ -87,12 +87,21 @@ impl Failure<'_> {
             .into_iter()
             .find_map(|pattern| printed.iter().find_map(|text| self.find(pattern, text)))
             .or_else(|| self.crash(&printed));
-        let mut reason = found.unwrap_or_else(|| Reason::parse(self.why));
+        let mut reason = found.unwrap_or_else(|| self.judges_reason());
         reason.place = reason
             .place
             .or_else(|| printed.iter().find_map(|text| own_line(self.case, text)))
             .or_else(|| self.line_with_message(&reason.message))
             .or_else(|| self.first_differing_line());
+        reason
+    }
+
+    /// Returns the judge's explanation. If that is about a line of the expected file, this is its place.
+    fn judges_reason(&self) -> Reason {
+        let mut reason = Reason::parse(self.why);
+        if reason.place.is_none() && !self.is_bare_exit() {
+            reason.place = self.first_differing_line();
+        }
         reason
     }
 
@@ -227,11 +236,19 @@ impl Failure<'_> {
             .filter(|line| !line.starts_with('+'))
             .enumerate()
             .find_map(|(offset, line)| Some((offset, line.strip_prefix('-')?)))?;
-        // The difference does not count comments, so the line may come later in the file.
+        // The difference counts only the lines that the judge compares.
+        let skips_comments = matches!(
+            self.case.judge,
+            Judge::Template { .. } | Judge::Lines { comments: true, .. }
+        );
+        let is_compared =
+            |text: &str| !(skips_comments && (text.trim().is_empty() || text.starts_with('#')));
         let expected = String::from_utf8_lossy(self.expected);
         let (line, _) = (1..)
             .zip(expected.lines())
-            .find(|(line, text)| *line >= start + offset && text.trim() == lacking.trim())?;
+            .filter(|(_, text)| is_compared(text))
+            .skip((start + offset).saturating_sub(1))
+            .find(|(_, text)| text.trim() == lacking.trim())?;
         Some(SourceLine {
             file: self.case.expected_file.as_ref()?.relative(),
             line,

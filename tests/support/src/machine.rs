@@ -1,15 +1,15 @@
 //! One machine with its own home, where the real binary `peerd` runs.
 
-use std::{fs};
-use std::os::unix::fs::{chown};
-use std::os::unix::process::{CommandExt};
+use std::fs;
+use std::os::unix::fs::chown;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration};
+use std::time::Duration;
 
+use flotilla_messages::for_tests::reserved_udp_port;
 use flotilla_net::trust::identity::{Home, Ports};
 use rustix::process::{Pid, Signal, geteuid, kill_process};
-use flotilla_messages::for_tests::{reserved_udp_port};
 
 /// Settings of a daemon that meets no others.
 const ALONE: [&str; 7] = [

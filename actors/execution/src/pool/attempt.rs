@@ -274,7 +274,8 @@ impl<'a> Attempt<'a> {
         judgement: &Judgement,
     ) -> Option<Comparison> {
         let baseline = self.setup().exec.baseline.as_ref()?;
-        let turn = |output, judgement| Turn::from(&evidence.complete(output, judgement));
+        let turn =
+            |output, judgement| Turn::new(evidence.case, &evidence.complete(output, judgement));
         let failure = turn(output.clone(), judgement.clone());
         baseline::compare(
             baseline,

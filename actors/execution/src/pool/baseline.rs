@@ -3,10 +3,9 @@
 use std::path::Path;
 
 use flotilla_messages::port::work::JudgedRun;
-use flotilla_messages::{Arg, Baseline, Comparison, Exit, Outcome, Program, Reason, TestCase};
-
-/// The exit codes of shells and loaders for a program that they cannot start.
-const NOT_STARTED: [Exit; 2] = [Exit::Code(126), Exit::Code(127)];
+use flotilla_messages::{
+    Arg, Baseline, Comparison, Exit, Outcome, Program, Reason, SourceLine, TestCase,
+};
 
 /// The file name that stands for the built-in shell in [`Baseline::engine`].
 pub const BUILTIN_ENGINE: &str = "";
@@ -18,6 +17,8 @@ pub(super) struct Signature {
     outcome: Outcome,
     exit: Exit,
     cause: Option<String>,
+    /// The failing line of the test or of its expected file. Lines of the engine move between builds.
+    place: Option<SourceLine>,
 }
 
 /// How one turn of a test ended.
@@ -29,24 +30,21 @@ pub(super) enum Turn {
     Stopped,
 }
 
-impl From<&JudgedRun> for Turn {
-    fn from(
-        JudgedRun {
-            output, judgement, ..
-        }: &JudgedRun,
-    ) -> Self {
-        // glibc's loader ends with exit code 1 if a library is too old.
-        let lacks_version = output.stderr.text().contains("' not found (required by ");
-        if lacks_version || NOT_STARTED.contains(&output.exit) {
+impl Turn {
+    /// Describes a turn of `case`.
+    pub(super) fn new(case: &TestCase, run: &JudgedRun) -> Self {
+        if run.output.shows_no_start() {
             return Self::NotStarted;
         }
+        let reason = run.judgement.why.as_deref().map(Reason::parse);
+        let expected_file = case.expected_file.as_ref().map(Arg::relative);
+        let own_files = [case.source_file(), expected_file.as_deref()];
+        let is_own = |place: &SourceLine| own_files.contains(&Some(&place.file));
         Self::Ended(Signature {
-            outcome: judgement.outcome,
-            exit: output.exit,
-            cause: judgement
-                .why
-                .as_deref()
-                .map(|why| Reason::parse(why).cause()),
+            outcome: run.judgement.outcome,
+            exit: run.output.exit,
+            cause: reason.as_ref().map(Reason::cause),
+            place: reason.and_then(|reason| reason.place).filter(is_own),
         })
     }
 }
@@ -128,6 +126,7 @@ mod tests {
             outcome,
             exit,
             cause: None,
+            place: None,
         })
     }
 

@@ -100,11 +100,16 @@ impl RunEvidence<'_> {
 /// Returns the lines around a place, if it is in a visible file of the tree. The test has chosen the place, and the
 /// lines end up in reports that may be published.
 fn excerpt(root: &ReadRoot, place: &SourceLine) -> Option<SourceExcerpt> {
-    let is_visible = |part: &str| !part.is_empty() && !part.starts_with('.');
-    if !place.file.split('/').all(is_visible) {
+    // A link may lead anywhere, so the path of the file itself decides.
+    let file = root.join(&place.file).canonicalize().ok()?;
+    let below_root = file.strip_prefix(root.canonicalize().ok()?).ok()?;
+    if below_root
+        .iter()
+        .any(|part| part.as_encoded_bytes().starts_with(b"."))
+    {
         return None;
     }
-    let source = root.text(&place.file)?;
+    let source = root.text(below_root)?;
     source.lines().nth(place.line.checked_sub(1)?)?;
     let first_line = place.line.saturating_sub(EXCERPT_CONTEXT).max(1);
     let lines = source

@@ -197,10 +197,12 @@ impl StackCollector<'_> {
         let (debugger, output) = self.run_first([(GDB, for_gdb), (LLDB, for_lldb)], deadline)?;
         let printed = output.stdout.text();
         // The test prints into the same stream, so only whole lines of the debuggers count.
-        let tells_exit = |line: &str| {
-            (line.starts_with("[Inferior 1 (process ") || line.starts_with("Process "))
-                && line.contains(" exited ")
+        let about_process = if debugger == GDB[0] {
+            "[Inferior 1 (process "
+        } else {
+            "Process "
         };
+        let tells_exit = |line: &str| line.starts_with(about_process) && line.contains(" exited ");
         if printed.lines().any(tells_exit) && !printed.contains("(lldb) thread backtrace") {
             return Ok((debugger, None));
         }

@@ -4,13 +4,13 @@ use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::time::{Duration, Instant};
 
 use actix::{Actor, Addr, Context, Handler};
-use ed25519_dalek::{SigningKey};
-use flotilla_messages::datagram::{DATAGRAM_SIZE};
+use ed25519_dalek::SigningKey;
+use flotilla_messages::datagram::DATAGRAM_SIZE;
+use flotilla_messages::for_tests::reserved_udp_port;
 use flotilla_messages::{Datagram, DatagramKind, Fingerprint, Label, MachineName, Presence};
-use flotilla_messages::for_tests::{reserved_udp_port};
 
-use super::{*};
-use crate::membership::{Why};
+use super::*;
+use crate::membership::Why;
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -49,7 +49,6 @@ struct Host {
     discovery: Addr<Discovery>,
     registry: Addr<Registry>,
 }
-
 
 fn on_loopback(port: u16) -> Network {
     Network {

@@ -4,11 +4,11 @@
 //! Each command has a process group of its own, so Ctrl-C reaches none of them: it ends the build or
 //! the tests through a switch, and git always finishes what it has begun.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use flotilla_messages::{LeaseId, Output};
 use flotilla_os::interrupts::InterruptWatch;
@@ -61,6 +61,8 @@ pub(super) struct Checkout {
     at_top: Launcher,
     /// The commit that was checked out at the start.
     start: String,
+    /// When that was. Younger files that git does not track are the build's.
+    opened: SystemTime,
     has_begun: bool,
 }
 
@@ -89,8 +91,8 @@ impl Checkout {
             run,
             switch,
             signals,
-
             start: String::new(),
+            opened: SystemTime::now(),
             has_begun: false,
         };
         checkout.at_top = match checkout.git(["rev-parse", "--show-toplevel"]) {
@@ -99,6 +101,12 @@ impl Checkout {
         };
         if checkout.git(["bisect", "log"]).is_ok() {
             return Err(BisectError::InProgress);
+        }
+        if checkout
+            .git(["rev-parse", "--verify", "MERGE_HEAD"])
+            .is_ok()
+        {
+            return Err(BisectError::Merging);
         }
         let mut changes = checkout.git(["status", "--short", "--untracked-files=no"])?;
         // git hides the changes of files that are marked assume-unchanged, but would discard them.
@@ -119,15 +127,17 @@ impl Checkout {
     /// Returns the commit of a revision, if it is an ancestor of the starting commit.
     pub(super) fn ancestor(&self, revision: &str) -> Result<String, BisectError> {
         let commit = format!("{revision}^{{commit}}");
-        let commit = self.git(["rev-parse", "--verify", "--end-of-options", &commit]);
-        let is_before = |commit: &String| {
-            *commit != self.start
-                && self
-                    .git(["merge-base", "--is-ancestor", commit, &self.start])
-                    .is_ok()
+        let commit = match self.git(["rev-parse", "--verify", "--end-of-options", &commit]) {
+            Err(BisectError::Git { .. }) => return Err(BisectError::NoRevision(revision.into())),
+            commit => commit?,
         };
-        let commit = commit.ok().filter(is_before);
-        commit.ok_or_else(|| BisectError::NoAncestor(revision.into()))
+        let is_ancestor = self
+            .git(["merge-base", "--is-ancestor", &commit, &self.start])
+            .is_ok();
+        if commit == self.start || !is_ancestor {
+            return Err(BisectError::NoAncestor(revision.into()));
+        }
+        Ok(commit)
     }
 
     /// Returns the number of commits after this one, up to the starting commit.
@@ -141,18 +151,45 @@ impl Checkout {
         self.git(["log", "-1", "--no-show-signature", "--format=%h %s"])
     }
 
-    /// Starts git's bisection, with the starting commit as the bad one.
-    pub(super) fn begin(&mut self) -> Result<(), BisectError> {
-        self.has_begun = true;
-        self.git(["bisect", "start", &self.start, "--"])?;
-        Ok(())
-    }
-
-    /// Checks a commit out.
-    pub(super) fn switch_to(&self, commit: &str) -> Result<(), BisectError> {
+    /// Checks out a commit that may be good. The first call starts git's bisection, with the starting
+    /// commit as the bad one.
+    pub(super) fn begin_at(&mut self, commit: &str) -> Result<(), BisectError> {
+        self.check_untracked_files(commit)?;
+        if !self.has_begun {
+            self.has_begun = true;
+            self.git(["bisect", "start", &self.start, "--"])?;
+        }
         self.discard_changes()?;
         self.git(["checkout", "--quiet", "--detach", commit, "--"])?;
         Ok(())
+    }
+
+    /// Refuses to go back to `commit` if a file of the user is in the way. git replaces an ignored
+    /// file without a word if a commit tracks one of its name, and removes it on the way back.
+    fn check_untracked_files(&self, commit: &str) -> Result<(), BisectError> {
+        let range = format!("{commit}..{}", self.start);
+        let deleted = [
+            "log",
+            "-m",
+            "-z",
+            "--format=",
+            "--name-only",
+            "--no-renames",
+            "--diff-filter=D",
+        ];
+        let deleted = self.git(deleted.into_iter().chain([&*range, "--"]))?;
+        let tracked = self.git(["ls-files", "-z"])?;
+        let tracked = BTreeSet::from_iter(tracked.split('\0'));
+        let is_the_users = |file: &&str| {
+            let found = self.at_top.root().join(file).symlink_metadata();
+            found.is_ok_and(|it| !it.is_dir() && it.modified().is_ok_and(|time| time < self.opened))
+        };
+        let deleted = BTreeSet::from_iter(deleted.split('\0'));
+        let in_the_way = Vec::from_iter(deleted.difference(&tracked).copied().filter(is_the_users));
+        if in_the_way.is_empty() {
+            return Ok(());
+        }
+        Err(BisectError::InTheWay(in_the_way.join("\n")))
     }
 
     /// Marks the commit that is checked out, and has git choose the next one.
@@ -223,8 +260,8 @@ impl Checkout {
         if let Some(reaper) = self.reaper.take() {
             reaper.dismiss();
         }
-        self.discard_changes()?;
         if self.has_begun {
+            self.discard_changes()?;
             self.git(["bisect", "reset"])?;
             say("\nThe working tree is restored. The build is still that of another commit.");
         }
@@ -240,6 +277,8 @@ impl Checkout {
         if let Some(error) = interruption() {
             return Err(error);
         }
+        // git removes a directory that an old commit lacks.
+        flotilla_os::create_dirs(self.here.root())?;
         let output = run_command(
             &self.here,
             &self.run,

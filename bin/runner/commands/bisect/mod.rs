@@ -78,6 +78,14 @@ pub enum BisectError {
     Dirty(String),
     #[error("another bisection is in progress; 'git bisect reset' ends it")]
     InProgress,
+    #[error("bisect needs a clean working tree; finish or abort the merge")]
+    Merging,
+    #[error(
+        "git would overwrite these untracked files, since older commits track them; move them away:\n{0}"
+    )]
+    InTheWay(String),
+    #[error("invalid --good: there is no revision '{0}'")]
+    NoRevision(String),
     #[error("invalid --good: '{0}' is no commit before the one that is checked out")]
     NoAncestor(String),
     #[error("cannot test the commit that is checked out: {0}")]
@@ -117,8 +125,9 @@ pub(super) fn command() -> Command {
         .long_about(None)
         .after_help(
             "Example:\n  runner bisect mjsunit/array-sort --build 'ninja -C out/x64.release d8' --good main~50\n\n\
-             The options of a run can be given too, such as --shell, --variants or --ssh. The working tree must be\n\
-             clean. It is restored at the end; if runner is killed, 'git bisect reset' does that.\n\n\
+             The options of a run can be given too, such as --shell, --variants or --ssh.\n\
+             The working tree must be clean. It is restored at the end, also after Ctrl-C.\n\
+             If runner is killed, 'git bisect reset' restores it.\n\n\
              Exit codes:\n  0  the commit was found\n  1  it is one of several that could not be tested\n  \
              2  an invalid option, or nothing to bisect\n  3  interrupted\n  4  terminated\n  5  git failed",
         )
@@ -207,7 +216,7 @@ struct Tested {
 impl Bisection {
     fn run(&mut self, good: Option<String>) -> Result<ExitCode, BisectError> {
         let rate = self.measure()?;
-        self.checkout.begin()?;
+
         let runs = self.find_good(good, rate)?;
         let mut mark = Mark::Good;
         loop {
@@ -280,7 +289,7 @@ impl Bisection {
                 "A commit is good after {}; checking the good one.",
                 counted(runs, "run")
             ));
-            self.checkout.switch_to(&commit)?;
+            self.checkout.begin_at(&commit)?;
             if self.judge(runs)? == Mark::Good {
                 return Ok(runs);
             }
@@ -364,6 +373,7 @@ impl Bisection {
         let constant = [
             "--no-history",
             "--no-github",
+            "--no-report-files",
             "--stacks=0",
             "--rerun-failures-count=0",
             "--events=-",
@@ -400,6 +410,13 @@ impl Tested {
                 // A test that could not even start says nothing about the commit.
                 EventKind::Finished(report) if report.output.is_none() => {
                     tested.problem = report.why;
+                }
+                EventKind::Finished(report)
+                    if !report.as_expected
+                        && report.output.as_ref().is_some_and(Output::shows_no_start) =>
+                {
+                    let name = repeats.shared_name(&report.name);
+                    tested.problem = Some(format!("the program of {name} did not start"));
                 }
                 EventKind::Finished(report)
                     if !report.as_expected && report.verdict().is_failure() =>

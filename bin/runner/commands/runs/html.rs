@@ -75,8 +75,9 @@ pub fn open_in_browser(path: &Path) {
         _ => open::that_detached(path),
     };
     if let Err(error) = opened {
+        log::debug!("cannot open a browser: {error}");
         notice!(
-            "runner: warning: cannot open a browser for {}: {error}",
+            "runner: warning: cannot open a browser for {}; name one in the variable BROWSER",
             path.display()
         );
     }

@@ -1,5 +1,4 @@
-//! The outputs are shortened samples in the formats of the real programs. Some were written by hand,
-//! among them V8's checks and C stack and lldb's frames.
+//! The outputs are shortened samples in the formats of the real programs. Some were written by hand.
 
 use flotilla_messages::{Arg, Captured, Stacks};
 use proptest::prelude::*;
@@ -113,6 +112,7 @@ fn an_assertion_of_javascript_has_the_line_of_the_test_and_not_of_the_harness() 
             "test/a.js:2: falsy: ok(0)",
         ),
         ("all is well\n", "ended with exit code 1"),
+        ("#1 check (first)\n", "ended with exit code 1"),
     ]);
 }
 
@@ -120,14 +120,15 @@ fn an_assertion_of_javascript_has_the_line_of_the_test_and_not_of_the_harness() 
 fn a_native_check_has_its_own_file() {
     assert_reasons(&[
         (
-            "\n#\n# Fatal error in ../../src/heap/heap.cc, line 12\n# Debug check failed: a == b (1 vs. 2).\n#\n\
+            "\n#\n# Fatal error in ../../src/base/vector.h, line 61\n# Debug check failed: index < length_ (5 vs. 3).\n#\n\
              at /r/test/a.js:3\n",
-            "src/heap/heap.cc:12: Debug check failed: a == b (1 vs. 2).",
+            "src/base/vector.h:61: Debug check failed: index < length_ (5 vs. 3).",
         ),
         (
             "#\n# Fatal error in , line 0\n# Check failed: ok.\n#\n",
             "Check failed: ok.",
         ),
+        ("abort: boom\n\n==== JS stack trace ===\n", "abort: boom"),
         (
             "abort: CSA_DCHECK failed: IsSmi(x) [../../src/builtins/a.cc:70]\n",
             "src/builtins/a.cc:70: CSA_DCHECK failed: IsSmi(x)",
@@ -175,7 +176,8 @@ fn a_crash_is_named_after_its_top_frames() {
     let gdb = "#0  __pthread_kill_implementation (tid=...) at ./nptl/pthread_kill.c:44\n\
                #1  0x00007f in __GI_abort () at ./stdlib/abort.c:79\n#2  0x000055 in store (p=...) at /r/t.c:3\n\
                #3  0x000055 in main () at /r/t.c:8\n#4  0x000055 in _start ()";
-    let lldb = "  * frame #0: 0x000055 t`store(p=0x0) at t.c:3:7\n    frame #1: 0x000055 t`main at t.c:8:3";
+    let lldb = "  * frame #0: 0x000055555555513f t`store(p=0x0000000000000000) at t.c:3:6\n    \
+                frame #1: 0x0000555555555160 t`main at t.c:8:3";
     for text in [gdb, lldb] {
         assert_eq!(
             debugged(text),
@@ -183,13 +185,11 @@ fn a_crash_is_named_after_its_top_frames() {
         );
     }
     let v8 = Failed::crashed(
-        "==== C stack trace ===\n\n./libv8_libbase.so(v8::base::debug::StackTrace::StackTrace()+0x13) [0x7f]\n\
-         /lib/libc.so.6(+0x3c050) [0x7f]\n./libv8.so(v8::internal::Heap::Sweep(int)+0x2a) [0x7f]\n",
+        "==== C stack trace ===\n\n    d8(v8::base::debug::StackTrace::StackTrace()+0x1d) [0x55dce44c29ef]\n    \
+         d8(+0x2eb2c) [0x55dce44b9b2c]\n    d8(V8_Dcheck(char const*, int, char const*)+0x2d) [0x557cdeb6a560]\n    \
+         d8(main+0x155) [0x55dce44b9cea]\n",
     );
-    assert_eq!(
-        v8.reason(),
-        "ended by signal 11 (SIGSEGV) in v8::internal::Heap::Sweep"
-    );
+    assert_eq!(v8.reason(), "ended by signal 11 (SIGSEGV) in main");
     assert!(has_native_stack(&v8.output));
     let node = Failed::crashed(
         "  0: 0x1b <null>\n 1: 0xb9 node::Abort() [node]\n 2: 0xc4 node::fs::Read(int) [node]\n",
@@ -225,12 +225,13 @@ fn of_compared_output_only_the_lines_that_differ_count() {
         skip_unknown_flags: false,
         every_block: false,
     };
-    let expected = "# licence\nFAIL known should be 1.\nPASS a.length is 2\n";
-    let printed = "FAIL known should be 1.\nFAIL a.length should be 2. Was 3.\n";
+    let expected = "# licence\n\nFAIL known should be 1.\nPASS a.length is 2\nPASS a.length is 2\n";
+    let printed =
+        "FAIL known should be 1.\nPASS a.length is 2\nFAIL a.length should be 2. Was 3.\n";
     let mut failed = Failed::differing(printed, expected, webkit);
     assert_eq!(
         failed.reason(),
-        "test/a.out:3: a.length should be 2. Was 3."
+        "test/a.out:5: a.length should be 2. Was 3."
     );
     failed.source = "shouldBe('known', '1');\nshouldBe('a.length', '2');\n";
     assert_eq!(failed.reason(), "test/a.js:2: a.length should be 2. Was 3.");

@@ -1,12 +1,12 @@
 //! Why did it run there, and why was that peer not used? With real daemons.
 
-use std::{fs};
+use std::fs;
 use std::process::{Child, Command, Stdio};
 
-use flotilla_messages::for_tests::{skipped, reserved_udp_port};
-use rustix::process::{Signal};
-use support::machine::{Machine};
-use support::runs::{ended};
+use flotilla_messages::for_tests::{reserved_udp_port, skipped};
+use rustix::process::Signal;
+use support::machine::Machine;
+use support::runs::ended;
 use support::{Fixture, until};
 
 use super::{json, says, seconds};
@@ -133,10 +133,7 @@ fn ran_here_though_peers_were_there() {
 fn not_used_because_it_is_not_trusted() {
     let own = Machine::new();
     let stranger = Machine::new();
-    let port = format!(
-        "discovery.port={}",
-        reserved_udp_port()
-    );
+    let port = format!("discovery.port={}", reserved_udp_port());
     for machine in [&own, &stranger] {
         let settings = [
             "discovery.enabled=true",
