@@ -22,7 +22,7 @@ from measuring import Failed, Lacking, run
 HERE = Path(__file__).resolve().parent
 BEGIN = "<!-- The table begins: benches/run.py --write -->"
 END = "<!-- The table ends. -->"
-CURRENT = local.BENCHMARKS + failures.BENCHMARKS + peers.BENCHMARKS
+CURRENT = local.BENCHMARKS + peers.BENCHMARKS + failures.BENCHMARKS
 
 
 def path(text):
