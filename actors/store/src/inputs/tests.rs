@@ -313,18 +313,22 @@ fn a_small_file_is_read_whatever_the_cache_says() {
 
 #[test]
 fn a_large_old_file_is_read_once_where_times_are_reliable() {
-    let source = which::which("bash").unwrap_or_default();
-    let stat = fs::metadata(&source).map(|meta| FileStamp::from(&meta));
-    if !stat.is_ok_and(|stat| stat_cache::may_keep(&source, &stat, flotilla_os::unix_nanos())) {
+    // A test cannot make an old file: the kernel alone sets the time of a change.
+    let may_keep = |path: &PathBuf| {
+        let stat = path.symlink_metadata().map(|meta| FileStamp::from(&meta));
+        stat.is_ok_and(|stat| stat_cache::may_keep(path, &stat, flotilla_os::unix_nanos()))
+    };
+    let programs = fs::read_dir("/usr/bin").unwrap().flatten();
+    let Some(source) = programs.map(|entry| entry.path()).find(may_keep) else {
         return flotilla_messages::for_tests::skipped(
-            "a large bash on a file system with reliable times",
+            "a large program on a file system with reliable times",
         );
-    }
+    };
     let files = Files::new(&[]);
     let selection = Selection {
         placed: vec![Placed {
             source,
-            place: "bash".into(),
+            place: "program".into(),
         }],
         ..files.choose(&[])
     };
