@@ -1,13 +1,12 @@
 """Benchmarks of the way from an edit to its cause: what ordering costs, and how reliable a bisection is."""
 
 import random
-import shutil
 
-from local import MARKING_ENGINE, RUN_ALL, on_tree, stub_build, until_marked, v8_name
+from local import RUN_ALL, install_marking_engine, on_tree, stub_build, until_marked, v8_name
 from measuring import Row, compile_c, median, need, ratio, run, seconds
 
 # An engine that only sleeps, for a time that depends on its last script. The times have a long tail, as those of V8's
-# tests do: half are below 20 ms, one in a hundred is above 0.5 s, and the longest ones take 30 s.
+# tests do: half are below 20 ms, one in fifty is above 0.5 s, and the longest ones take 30 s.
 SLEEPING_ENGINE = r"""
 #include <string.h>
 #include <unistd.h>
@@ -58,9 +57,7 @@ def ordering(options, work):
     # The first run fills the history.
     run(command, good=(0, 1))
     mark = work / "mark"
-    engine = compile_c(MARKING_ENGINE.replace("MARK", str(mark)), work / "marking")
-    for program in ("d8", "inspector-test"):
-        shutil.copy(engine, out / program)
+    install_marking_engine(out, mark)
 
     def delay(order):
         return median(options.runs(7), lambda: until_marked([*command, f"--order={order}"], mark))

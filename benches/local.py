@@ -119,16 +119,20 @@ def start(options, work):
     yield Row("an empty run", 1000 * median(options.runs(51), lambda: seconds(empty, good=(2,))), "ms", target=30)
 
     mark = work / "mark"
-    engine = compile_c(MARKING_ENGINE.replace("MARK", str(mark)), work / "engine")
     for number, tree in enumerate(options.v8):
         out = stub_build(tree, work / f"marking{number}")
-        for program in ("d8", "inspector-test"):
-            shutil.copy(engine, out / program)
+        install_marking_engine(out, mark)
         command = on_tree(options.runner, tree, "--outdir", out, *RUN_ALL, "--order=listed", "d8_default", "inspector")
         delay = median(options.runs(11), lambda: until_marked(command, mark))
         # In later trees, Python evaluates the tables of V8's runner first.
         target = 100 if trees.version(tree) <= (13, 8) else 1000
         yield Row(f"{v8_name(tree)}: until the first test starts, unsorted", 1000 * delay, "ms", target)
+
+
+def install_marking_engine(out, mark):
+    """Replaces the programs of a build by one whose first run writes the time to the file `mark`."""
+    engine = compile_c(MARKING_ENGINE.replace("MARK", str(mark)), out / "d8")
+    shutil.copy(engine, out / "inspector-test")
 
 
 def until_marked(command, mark):

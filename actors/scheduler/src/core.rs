@@ -278,7 +278,6 @@ impl SchedulerCore {
                 self.release_unconfirmable(effects);
             }
             ExecutorEventKind::IsolatesSerial => executor.isolates_serial = true,
-
             ExecutorEventKind::Started {
                 lease,
                 name,

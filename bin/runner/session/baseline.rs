@@ -82,7 +82,7 @@ pub fn find(path: &Path, excuses: bool, tree: &Products) -> Result<Baseline, Bas
         return Err(BaselineError::NoProgram(path));
     }
     // Tests with only one program, such as a GoogleTest binary, need not call it their engine.
-    // One outside the tree, such as `sh`, is no part of the build.
+    // A program outside the tree, such as `sh`, is no part of the build.
     let engine = match (&paths[..], descriptions.first()) {
         ([only], _) if Path::new(only).is_relative() => file_name(only),
         (_, first) => first.map_or("", |first| file_name(&first.main_engine)),

@@ -331,7 +331,6 @@ impl PeerProxy {
             max_heavy: self.job.packet.exec.max_heavy.into(),
             orders: context.address().recipient(),
         });
-
         self.report(ProxyEventKind::Joined {
             key: self.key(),
             sent: self.transfer.packed(),

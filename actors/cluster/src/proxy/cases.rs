@@ -46,9 +46,9 @@ pub struct MadeCases(pub Vec<MadeCase>);
 
 /// The case of one lease.
 pub struct MadeCase {
-    /// The lease.
+    /// The lease for which the case was requested.
     pub lease: LeaseId,
-    /// Its case, or why it has none.
+    /// The test's case, or the failure that stands for it if the case cannot be made.
     pub case: Made,
     /// The files of the test that have changed since the scan, on which its result will rest.
     pub changed: ChangedInputs,

@@ -61,7 +61,7 @@ pub(super) struct Checkout {
     at_top: Launcher,
     /// The commit that was checked out at the start.
     start: String,
-    /// When that was. Younger files that git does not track are the build's.
+    /// The time of the start. Untracked files that are younger were made by the build, so git may replace them.
     opened: SystemTime,
     has_begun: bool,
 }

@@ -216,7 +216,6 @@ struct Tested {
 impl Bisection {
     fn run(&mut self, good: Option<String>) -> Result<ExitCode, BisectError> {
         let rate = self.measure()?;
-
         let runs = self.find_good(good, rate)?;
         let mut mark = Mark::Good;
         loop {

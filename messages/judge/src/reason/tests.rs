@@ -184,6 +184,15 @@ fn a_crash_is_named_after_its_top_frames() {
             "t.c:3: ended by signal 11 (SIGSEGV) in store, called by main"
         );
     }
+    let library = Failed::crashed(
+        "==== C stack trace ===\n\n./libv8_libbase.so(v8::base::debug::StackTrace::StackTrace()+0x13) [0x7f]\n\
+         /lib/libc.so.6(+0x3c050) [0x7f]\n./libv8.so(v8::internal::Heap::Sweep(int)+0x2a) [0x7f]\n",
+    );
+    assert_eq!(
+        library.reason(),
+        "ended by signal 11 (SIGSEGV) in v8::internal::Heap::Sweep"
+    );
+    assert!(has_native_stack(&library.output));
     let v8 = Failed::crashed(
         "==== C stack trace ===\n\n    d8(v8::base::debug::StackTrace::StackTrace()+0x1d) [0x55dce44c29ef]\n    \
          d8(+0x2eb2c) [0x55dce44b9b2c]\n    d8(V8_Dcheck(char const*, int, char const*)+0x2d) [0x557cdeb6a560]\n    \
