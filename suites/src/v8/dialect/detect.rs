@@ -96,9 +96,14 @@ pub fn detect(root: &ReadRoot, config: Option<&[u8]>) -> Detected {
             (classic::VERSIONS, &classic::V5_4)
         };
         let version = version.or_else(|| header("src/version.cc"));
-        let dialect = version
+        let mut dialect = version
             .and_then(|version| Since::find([versions], version))
             .unwrap_or(without);
+        // Some branches of 3.14, such as that of PowerPC, have taken over the runner of 3.15.
+        let testcfg = root.text("test/mjsunit/testcfg.py").unwrap_or_default();
+        if dialect.name == classic::V3_14.name && testcfg.contains("[] + context.mode_flags") {
+            dialect = &classic::V3_20;
+        }
         return Detected {
             version,
             ..Detected::new(dialect)

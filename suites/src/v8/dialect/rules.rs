@@ -126,7 +126,7 @@ pub struct Dialect {
     /// Whether a flaky test, which fails and passes in a rerun, makes the run fail (V8 12.0 testproc/progress.py),
     /// unless `--flaky` overrides it.
     pub flaky_fails: bool,
-    /// Whether `test_schedule.log` and `memory_stats.log` are written beside `--json-test-results` (V8 12.0
+    /// Whether `test_schedule.log` and `memory_stats.log` are written beside `--json-report` (V8 12.0
     /// base_runner.py).
     pub writes_logs: bool,
 }
