@@ -52,6 +52,8 @@ class Scenario:
     schedule: bool = False
     # V8's test runs another program, which a fake clock ends. So only the exit code that the test asserts is compared.
     asserted: bool = False
+    # Keys of a run that differ on purpose; docs/v8.md gives the reasons.
+    differs: tuple = ()
 
 
 DEFAULT = ["--variants=default"]
@@ -84,7 +86,8 @@ SCENARIOS = [
     Scenario("an architecture that the build is not for", ["--arch=ia32"], exit=5, plain=True),
     Scenario("an unknown variant", ["--variants=meh"], exit=5, plain=True),
     Scenario("the build named in full", ["--outdir=out/build"], ["bananas"], exit=0),
-    Scenario("a predictable build", [*VERBOSE, *DEFAULT], ["bananas"], config={"verify_predictable": True}, exit=1, ran=1),
+    Scenario("a predictable build", [*VERBOSE, *DEFAULT], ["bananas"], config={"verify_predictable": True}, exit=1, ran=1,
+             differs=("exit_code",)),
     Scenario("a slow architecture", [*VERBOSE, *DEFAULT], ["bananas"], config={"v8_target_cpu": "arm64"}, exit=0),
     Scenario("two seeds", [*VERBOSE, *DEFAULT, "--random-seed-stress-count=2"], ["bananas"], exit=0, ran=2),
     Scenario("one seed twice", [*VERBOSE, *DEFAULT, "--random-seed-stress-count=2", "--random-seed=123"], ["strawberries"],
@@ -257,6 +260,10 @@ def differences(scenario, v8, ours):
     if not scenario.asserted:
         pairs += [("tests ran", v8.ran(), ours.ran()),
                   ("runs", v8.runs(seed), ours.runs(seed)), ("unexpected", v8.unexpected(seed), ours.unexpected(seed))]
+        for _, a, b in pairs[-2:]:
+            for record in [*(a or []), *(b or [])]:
+                for key in scenario.differs:
+                    del record[key]
     if scenario.schedule:
         pairs.append(("schedule", v8.schedule, ours.schedule))
     for what, a, b in pairs:
