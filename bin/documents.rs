@@ -44,6 +44,16 @@ fn commands() -> Vec<(&'static str, Vec<&'static [Item]>, Command)> {
             runner::commands::history::HistoryCommand::command(),
         ),
         (
+            "runner init",
+            vec![runner::commands::init::InitCommand::OPTIONS],
+            runner::commands::init::command(),
+        ),
+        (
+            "runner host",
+            runner::commands::host::DECLARED.to_vec(),
+            runner::commands::host::command(),
+        ),
+        (
             "runner why",
             vec![runner::commands::why::WhyCommand::OPTIONS],
             runner::commands::why::WhyCommand::command(),
@@ -128,7 +138,7 @@ fn options_have_the_class_of_the_worst_that_they_can_do() {
         (
             Class::Program,
             "runner",
-            "extra_flags expectations sancov_dir profile",
+            "extra_flags skip_list gtest expectations sancov_dir profile",
         ),
         (Class::Program, "peerd", "set home allow_root"),
         (Class::Program, "peerd.toml", "env"),
@@ -136,7 +146,7 @@ fn options_have_the_class_of_the_worst_that_they_can_do() {
         (Class::Network, "runner", "peer network no_network home"),
         (Class::Network, "peerd", "key"),
         (Class::Network, "peerd.toml", "address"),
-        (Class::Path, "runner", "junitout"),
+        (Class::Path, "runner", "junit test262"),
         (Class::Harmless, "runner", "timeout"),
     ] {
         for field in fields.split(' ') {

@@ -5,17 +5,20 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Command};
 use clap_complete::Shell;
+use clap_complete::env::{CompleteEnv, Shells};
+use clap_mangen::roff::{Roff, roman};
 use flotilla_messages::wire::SUPPORTED_VERSIONS;
+use flotilla_os::WriteRoot;
 
 options! {
     /// Prints completions for a shell.
     #[derive(Debug, Args)]
     pub struct CompletionsArgs {
-        /// The shell. Save the output where it looks for completions: bash in
+        /// The shell [default: that of SHELL]. Save the output where it looks for completions: bash in
         /// ~/.local/share/bash-completion/completions/NAME, zsh in a file _NAME in a directory of fpath, fish in
         /// ~/.config/fish/completions/NAME.fish.
         [harmless] #[arg(value_name = "SHELL")]
-        pub shell: Shell,
+pub shell: Option<Shell>,
     }
 }
 
@@ -24,7 +27,7 @@ options! {
     #[derive(Debug, Args)]
     pub struct ManArgs {
         /// Where to write the pages, such as ~/.local/share/man/man1. Created if it does not exist.
-        [path] #[arg(value_name = "DIR")]
+        [path] #[arg(value_name = "DIR", default_value = "man1")]
         pub dir: PathBuf,
     }
 }
@@ -42,12 +45,27 @@ pub fn version() -> String {
     }
 }
 
-/// Returns the script that completes the words of `command` in a shell.
-pub fn completions(mut command: Command, shell: Shell) -> Vec<u8> {
-    let name = command.get_name().to_owned();
-    let mut script = Vec::new();
-    clap_complete::generate(shell, &mut command, name, &mut script);
-    script
+/// The variable by which the script of [`print_completions`] asks a program for candidates.
+const COMPLETION_VARIABLE: &str = "FLOTILLA_COMPLETE";
+
+/// Prints the script that makes a shell ask the program with this name for completions.
+///
+/// # Errors
+/// Standard output cannot be written.
+pub fn print_completions(name: &str, args: &CompletionsArgs) -> io::Result<()> {
+    let shell = args.shell.or_else(Shell::from_env).unwrap_or(Shell::Bash);
+    let shells = Shells::builtins();
+    let completer = shells
+        .completer(&shell.to_string())
+        .ok_or(io::ErrorKind::Unsupported)?;
+    completer.write_registration(COMPLETION_VARIABLE, name, name, name, &mut io::stdout())
+}
+
+/// If a shell asks for completions, prints them and ends the process.
+pub fn answer_completion(command: fn() -> Command) {
+    CompleteEnv::with_factory(command)
+        .var(COMPLETION_VARIABLE)
+        .complete();
 }
 
 /// Why manual pages cannot be written.
@@ -59,15 +77,40 @@ pub struct PagesError {
     source: io::Error,
 }
 
-/// Writes a manual page for `command` and each of its subcommands to a directory.
+/// Writes a manual page for `command` and each of its subcommands to a directory. The first one gets further `sections`,
+/// each a title and lines that stay as they are.
 ///
 /// # Errors
 /// The directory or a page cannot be written.
-pub fn write_pages(command: Command, dir: &Path) -> Result<(), PagesError> {
-    let written =
-        std::fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(command, dir));
-    written.map_err(|source| PagesError {
+pub fn write_pages(
+    command: Command,
+    sections: &[(&str, &str)],
+    dir: &Path,
+) -> Result<(), PagesError> {
+    let name = command.get_name().to_owned();
+    let mut further = Roff::new();
+    for (title, text) in sections {
+        further.control("SH", [*title]).control("nf", []);
+        for line in text.lines() {
+            further.text([roman(line)]);
+        }
+        further.control("fi", []);
+    }
+    let write = || {
+        std::fs::create_dir_all(dir)?;
+        clap_mangen::generate_to(command, dir)?;
+        let first = PathBuf::from(format!("{name}.1"));
+        let page = String::from_utf8_lossy(&flotilla_os::read(&dir.join(&first))?)
+            .replace(".SH EXTRA", ".SH NOTES");
+        WriteRoot::open(dir)?.replace(&first, (page + &further.to_roff()).as_bytes())
+    };
+    write().map_err(|source| PagesError {
         dir: dir.to_owned(),
         source,
-    })
+    })?;
+    notice!(
+        "{name}: wrote {name}.1 and a page for each subcommand to {}",
+        dir.display()
+    );
+    Ok(())
 }

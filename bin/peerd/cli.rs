@@ -9,7 +9,7 @@ use crate::manual::{self, CompletionsArgs, ManArgs};
 use crate::peerd::config::{self, Set};
 
 options! {
-    /// Runs tests for other machines that this one trusts.
+    /// Flotilla's daemon: runs tests for other machines that this one trusts.
     #[derive(Debug, Parser)]
     #[command(
         name = "peerd",
@@ -18,7 +18,7 @@ options! {
         after_help = "To pair machines, run on each of them:\n  \
                       peerd start\n  \
                       peerd pair\n\n\
-                      Settings are read from peerd.toml in the home directory; `peerd setup` creates it, with comments.\n\
+                      Settings are read from peerd.toml in the home directory; `peerd start` creates it, with comments.\n\
                       Exit codes: 0 success, 1 failure, 2 bad option or unknown command."
     )]
     pub struct PeerdCli {
@@ -70,7 +70,7 @@ pub enum Command {
     Status(StatusArgs),
     /// Watch the cluster in this terminal: machines, runs, trust.
     Top,
-    /// Watch the cluster in a browser: print and open a one-time login URL. Needs web.enabled.
+    /// Watch the cluster in a browser: print and open a one-time login URL. Turns the page on if it is off.
     Web(WebArgs),
     /// Check the stored inputs of peers, and discard damaged files; the exit code is 1 if there are any. Works with or
     /// without the daemon.
@@ -138,7 +138,7 @@ options! {
     #[derive(Debug, Args)]
     pub struct DrainArgs {
         /// Whether to drain. A restart also ends it.
-        [harmless] #[arg(value_name = "STATE")]
+        [harmless] #[arg(value_name = "STATE", default_value = "on")]
         pub state: DrainState,
     }
 }

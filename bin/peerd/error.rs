@@ -67,9 +67,9 @@ pub enum CommandError {
     /// `top` has nothing to draw on.
     #[error("top needs a terminal; in scripts, use `peerd status --json`")]
     NoScreen,
-    /// The daemon, whose settings are in this file, serves no page.
-    #[error("the cluster page is off: set `enabled = true` under [web] in {}, then run `peerd restart`", .0.display())]
-    NoPage(PathBuf),
+    /// The daemon has not turned its page on.
+    #[error("the daemon could not turn the cluster page on; `peerd log` has the reason")]
+    NoPage,
     /// The machine to pair with has no address.
     #[error("cannot find {host}: {source}")]
     NoHost {

@@ -26,7 +26,6 @@ use std::ffi::OsString;
 use std::io;
 
 use clap::{CommandFactory, Parser};
-use clap_complete::Shell;
 use cli::{Command, DrainState, PeerdCli, ServeArgs};
 use error::{CommandError, ServeError};
 use flotilla_messages::ExitCode;
@@ -43,19 +42,36 @@ use crate::{helper_process, manual};
 /// Runs a command line, given without the program's name.
 pub fn main(words: Vec<OsString>) -> std::process::ExitCode {
     keep_descriptors();
+    manual::answer_completion(PeerdCli::command);
     helper_process::run(&words).unwrap_or_else(|| u8::from(run(PeerdCli::parse())).into())
 }
 
 /// The `peerd.toml` of a new home: every setting is commented out.
 const CONFIGURATION: &str = include_str!("../../conf/peerd.toml");
 
+/// The further sections of the manual page.
+const MANUAL: [(&str, &str); 2] = [
+    (
+        "EXAMPLES",
+        "peerd start && peerd pair    on each machine; then runner uses the others\n\
+         peerd status                 which machines are usable, and why not\n\
+         peerd drain                  take no more tests for now",
+    ),
+    (
+        "FILES",
+        "~/.local/share/flotilla/              the home: this machine's key, and whom it trusts\n\
+         ~/.local/share/flotilla/peerd.toml    the settings, with comments",
+    ),
+];
+
 /// Runs the command line. Returns the exit code.
 fn run(cli: PeerdCli) -> ExitCode {
     let result = match cli.command {
-        Command::Completions(args) => print_completions(args.shell),
-        Command::Man(args) => {
-            manual::write_pages(PeerdCli::command(), &args.dir).map_err(CommandError::Pages)
+        Command::Completions(args) => {
+            manual::print_completions("peerd", &args).map_err(CommandError::Print)
         }
+        Command::Man(args) => manual::write_pages(PeerdCli::command(), &MANUAL, &args.dir)
+            .map_err(CommandError::Pages),
         command => Home::find(cli.home)
             .ok_or(CommandError::NoHome)
             .and_then(|home| run_command(&home, command)),
@@ -97,13 +113,6 @@ fn run_command(home: &Home, command: Command) -> Result<(), CommandError> {
         // These need no home.
         Command::Completions(_) | Command::Man(_) => Ok(()),
     }
-}
-
-fn print_completions(shell: Shell) -> Result<(), CommandError> {
-    print(&String::from_utf8_lossy(&manual::completions(
-        PeerdCli::command(),
-        shell,
-    )))
 }
 
 fn setup(home: &Home) -> Result<(), CommandError> {
@@ -177,6 +186,7 @@ fn print_log(home: &Home, lines: usize, follow: bool) -> Result<(), CommandError
         &home.path().join(settings.log.file),
         lines,
         follow,
+        &trust::names_of_keys(home),
     )?)
 }
 

@@ -175,7 +175,11 @@ async fn run_daemon(
     background: bool,
 ) -> Result<Shutdown, CommandError> {
     let mut signals = DaemonSignals::new().map_err(ServeError::Signals)?;
-    let page = WebServer::bind(home, &settings.web)?;
+    let page = settings
+        .web
+        .enabled
+        .then(|| WebServer::bind(home, &settings.web))
+        .transpose()?;
     let started = tokio::select! {
         started = async { Daemon::start(home, daemon_settings(home, settings).await).await } => started,
         name = signals.end(logs) => {
@@ -185,29 +189,46 @@ async fn run_daemon(
     };
     let mut daemon = started.map_err(ServeError::from)?;
     let at = daemon.addresses();
+    let publish = |web| {
+        claim.publish(&Ports {
+            local: at.local,
+            work: at.work,
+            status: at.status,
+            discovery: at.discovery,
+            web,
+        })
+    };
     let web = page.as_ref().map(WebServer::address);
-    let page = page.map(|page| page.start(daemon.observer())).transpose()?;
-    claim.publish(&Ports {
-        local: at.local,
-        work: at.work,
-        status: at.status,
-        discovery: at.discovery,
-        web,
-    })?;
+    let mut page = page.map(|page| page.start(daemon.observer())).transpose()?;
+    publish(web)?;
     log::info!("fingerprint {}", daemon.fingerprint());
     notify_manager(NotifyState::Ready);
     if background {
         control::report_ready(logs, &daemon.fingerprint());
     }
-    let reason = tokio::select! {
-        ended = daemon.ended() => match ended {
-            DaemonEvent::Asked => "requested by a command",
+    let reason = loop {
+        let event = tokio::select! {
+            event = daemon.next_event() => event,
+            name = signals.end(logs) => break name,
+        };
+        match event {
+            DaemonEvent::Asked => break "requested by a command",
             DaemonEvent::Died(part) => {
                 notify_manager(NotifyState::Stopping);
                 return Err(ServeError::Died(part).into());
             }
-        },
-        name = signals.end(logs) => name,
+            DaemonEvent::PageWanted if page.is_some() => {}
+            DaemonEvent::PageWanted => {
+                let started = WebServer::bind(home, &settings.web).and_then(|server| {
+                    let address = server.address();
+                    page = Some(server.start(daemon.observer())?);
+                    Ok(publish(Some(address))?)
+                });
+                if let Err(error) = started {
+                    log::error!("cannot serve the cluster page: {error}");
+                }
+            }
+        }
     };
     log::info!("shutting down ({reason})");
     notify_manager(NotifyState::Stopping);

@@ -6,7 +6,7 @@
 )]
 
 use std::fs::File;
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -35,8 +35,14 @@ pub enum TailError {
     Print(io::Error),
 }
 
-/// Prints the last `lines` lines. With `follow`, also prints new lines, until SIGINT or SIGTERM.
-pub fn tail(path: &Path, lines: usize, follow: bool) -> Result<(), TailError> {
+/// Prints the last `lines` lines. With `follow`, also prints new lines, until SIGINT or SIGTERM. Each text
+/// that `names` has first, such as a key, is replaced by its second.
+pub fn tail(
+    path: &Path,
+    lines: usize,
+    follow: bool,
+    names: &[(String, String)],
+) -> Result<(), TailError> {
     let failed = |source| TailError::Read {
         path: path.to_owned(),
         source,
@@ -58,11 +64,11 @@ pub fn tail(path: &Path, lines: usize, follow: bool) -> Result<(), TailError> {
         if let Some(open) = &mut tail {
             // Finish the old file before the new one.
             let replaced = open.replaced(path);
-            open.print(&mut out)?;
+            open.print(&mut out, names)?;
             if replaced {
                 // Wait for the last lines of a daemon that still has the renamed file open.
                 std::thread::sleep(POLL_INTERVAL);
-                open.print(&mut out)?;
+                open.print(&mut out, names)?;
                 tail = None;
             }
         }
@@ -102,7 +108,7 @@ impl Tail {
     }
 
     /// Prints everything after the file position.
-    fn print(&mut self, out: &mut impl Write) -> Result<(), TailError> {
+    fn print(&mut self, out: &mut impl Write, names: &[(String, String)]) -> Result<(), TailError> {
         let read = |source| TailError::Read {
             path: PathBuf::from("the log"),
             source,
@@ -112,15 +118,17 @@ impl Tail {
             // The file was truncated.
             self.file.rewind().map_err(read)?;
         }
-        let mut block = vec![0; BLOCK_BYTES];
-        loop {
-            let count = self.file.read(&mut block).map_err(read)?;
-            if count == 0 {
-                return out.flush().map_err(TailError::Print);
+        let mut reader = BufReader::new(&self.file);
+        let mut bytes = Vec::new();
+        while reader.read_until(b'\n', &mut bytes).map_err(read)? > 0 {
+            let mut line = String::from_utf8_lossy(&bytes).into_owned();
+            for (key, name) in names {
+                line = line.replace(key, name);
             }
-            out.write_all(block.get(..count).unwrap_or_default())
-                .map_err(TailError::Print)?;
+            out.write_all(line.as_bytes()).map_err(TailError::Print)?;
+            bytes.clear();
         }
+        out.flush().map_err(TailError::Print)
     }
 }
 
@@ -166,7 +174,10 @@ mod tests {
         let mut file = tempfile::tempfile().unwrap();
         file.write_all(text.as_bytes()).unwrap();
         let mut out = Vec::new();
-        Tail::new(file, lines).unwrap().print(&mut out).unwrap();
+        Tail::new(file, lines)
+            .unwrap()
+            .print(&mut out, &[])
+            .unwrap();
         String::from_utf8(out).unwrap()
     }
 

@@ -11,6 +11,7 @@ use flotilla_daemon::registry::{Viewpoint, view};
 use flotilla_messages::Fingerprint;
 use flotilla_messages::fingerprint::{MIN_DIGITS, MIN_DIGITS_TO_APPROVE};
 use flotilla_messages::port::local::{Consequence, PeerView};
+use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::wire::SUPPORTED_VERSIONS;
 use flotilla_net::trust::identity::{Home, Lock, public_key_file};
 use flotilla_net::trust::{Effect, Input, Ledger, Policy, consequences};
@@ -139,10 +140,7 @@ pub fn revoke(home: &Home, named: &str) -> Result<(), CommandError> {
 
 /// Shows what is known of other machines.
 pub fn show_peers(home: &Home, args: &PeersArgs) -> Result<(), CommandError> {
-    let known = match Online::find(home)? {
-        Some(daemon) => daemon.peers()?,
-        None => Offline::open(home, policy(home)?)?.peers(),
-    };
+    let known = known_peers(home)?;
     print(&if args.json {
         peers::json(&known)
     } else {
@@ -178,6 +176,30 @@ pub fn show_status(home: &Home, args: &StatusArgs) -> Result<(), CommandError> {
 }
 
 /// The configured rules of transitive trust.
+fn known_peers(home: &Home) -> Result<Vec<PeerView>, CommandError> {
+    Ok(match Online::find(home)? {
+        Some(daemon) => daemon.peers()?,
+        None => Offline::open(home, policy(home)?)?.peers(),
+    })
+}
+
+/// Returns the keys of the trusted machines, each with the machine's name and the beginning of its key. Other machines may
+/// call themselves anything.
+pub fn names_of_keys(home: &Home) -> Vec<(String, String)> {
+    let known = known_peers(home)
+        .inspect_err(|error| log::debug!("no names are known: {error}"))
+        .unwrap_or_default();
+    let trusted = known.iter().filter(|peer| !peer.chain.is_empty());
+    let named = trusted.filter_map(|peer| {
+        let name = untrusted_text(peer.name.as_ref()?, NAME);
+        Some((
+            peer.fingerprint.to_string(),
+            format!("{name} ({})", peer.fingerprint.short()),
+        ))
+    });
+    named.collect()
+}
+
 fn policy(home: &Home) -> Result<Policy, CommandError> {
     Ok(config::current(home)?.trust.policy())
 }

@@ -1,5 +1,6 @@
 //! The errors that end `runner` without a conclusion of its tests.
 
+use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -11,17 +12,17 @@ use flotilla_report::record::RecordError;
 use flotilla_suites::{EngineError, OpenError, OwnRunnerError, ProductsError};
 
 use crate::options::ConfigError;
+use crate::runner::cli::SUBCOMMANDS;
 use crate::runner::cli::builds::BuildsError;
 use crate::runner::cli::modes::SpecialError;
 use crate::runner::cli::node::NodeError;
 use crate::runner::cli::selection::TestListError;
-use crate::runner::commands;
 use crate::runner::linux::{ExecutorsError, NoPeers, SandboxError};
 use crate::runner::session::baseline::BaselineError;
 use crate::runner::session::debugger::DebuggerError;
 use crate::runner::session::run::TooFewDescriptors;
-use crate::runner::tree::ForeignTree;
 use crate::runner::tree::change::ChangeError;
+use crate::runner::tree::locate::{ForeignTree, is_loose_program};
 
 /// An error that ends the command before any test runs, or that breaks its run off.
 #[derive(Debug, thiserror::Error)]
@@ -29,10 +30,15 @@ pub enum AppError {
     #[error("cannot open the tree {}: {source}", path.display())]
     Root { path: PathBuf, source: io::Error },
     #[error(
-        "no test tree in this directory or above it (a tree has test/SUITE/SUITE.status or suite.toml); \
-         choose one with --root"
+        "no test tree in this directory or above it\n    \
+         to set up your own project: runner init\n    \
+         for a checkout of V8, Node.js or test262 elsewhere: runner --root DIR"
     )]
     NoRoot,
+    #[error("{program} is no GoogleTest binary, as it lacks that library's option names\n    to test it as an engine: --shell {program}\n    to describe its tests: see 'runner help suites'", program = .0.display())]
+    NoGoogleTest(PathBuf),
+    #[error("TESTS lead into a second checkout of test262, {}; a run can have only one", .0.display())]
+    SecondCheckout(PathBuf),
     #[error(transparent)]
     Foreign(#[from] ForeignTree),
     #[error(transparent)]
@@ -65,7 +71,7 @@ pub enum AppError {
     NoListName(PathBuf),
     #[error("will not write to '{}': {}", .0.display(), .1)]
     WrongOutput(PathBuf, &'static str),
-    #[error("--conformance works only in a checkout of test262 or Node.js")]
+    #[error("--conformance works only for test262 on any engine, or in a checkout of Node.js")]
     NoConformance,
     #[error("--flaky-from-history needs the history, which --no-history turns off")]
     NoFlakyHistory,
@@ -151,8 +157,13 @@ pub enum AppError {
 }
 
 impl AppError {
-    /// Explains the error by what the tree does not know: the subcommands, and `--shell` as it was typed.
-    pub fn explained(self, shell: Option<&str>) -> Self {
+    /// Explains the error by what the tree does not know: the subcommands, and `--shell` and TESTS as they were typed.
+    pub fn explained(self, shell: Option<&str>, tests: &[OsString]) -> Self {
+        if (matches!(self, Self::NoRoot) || !self.unknown_names().is_empty())
+            && let Some(program) = tests.iter().find(|word| is_loose_program(Path::new(word)))
+        {
+            return Self::NoGoogleTest(program.into());
+        }
         let is_missing_name = |path: &Path| {
             shell.is_some_and(|name| {
                 !name.contains('/') && std::path::absolute(name).is_ok_and(|own| own == path)
@@ -160,7 +171,7 @@ impl AppError {
         };
         match self {
             Self::Open(OpenError::UnknownSuite { name, .. })
-                if commands::SUBCOMMANDS.contains(&name.as_str()) =>
+                if SUBCOMMANDS.contains(&name.as_str()) =>
             {
                 Self::LateSubcommand(name)
             }

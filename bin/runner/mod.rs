@@ -22,61 +22,75 @@ use std::ffi::OsString;
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches};
-use cli::{Cli, joined_args, rerun_command};
+use cli::{Cli, rerun_command};
+use commands::help;
 use flotilla_messages::ExitCode;
 use flotilla_os::explain_thread_panics;
 use flotilla_os::stdio::keep_descriptors;
 use log::LevelFilter;
 
-use crate::helper_process;
+use crate::{helper_process, manual};
 
 /// Runs a command line, given without the program's name.
 pub fn main(words: Vec<OsString>) -> std::process::ExitCode {
     keep_descriptors();
     explain_thread_panics();
+    manual::answer_completion(commands::completion::command);
     helper_process::run(&words).unwrap_or_else(|| u8::from(run(&words)).into())
 }
 
 /// Runs a subcommand, or the tests.
 fn run(words: &[OsString]) -> ExitCode {
     match commands::find(words, &std::env::current_dir().unwrap_or_default()) {
-        Ok(Some(words)) => return commands::run(words),
-        Ok(None) => {}
+        Ok(Some(words)) => commands::run(words),
+        Ok(None) => run_tests(words),
         Err(error) => {
             notice!("runner: {error}");
-            return ExitCode::Usage;
+            ExitCode::Usage
         }
     }
-    match parse() {
+}
+
+/// Runs the tests that these options and TESTS ask for.
+fn run_tests(words: &[OsString]) -> ExitCode {
+    let has = |option: &str| {
+        words
+            .iter()
+            .any(|word| word.as_encoded_bytes().starts_with(option.as_bytes()))
+    };
+    match parse(words) {
         Ok(cli) => {
             start_logging();
             session::main(cli)
         }
-        // clap does not tell -h from --help, which may be abbreviated.
-        Err(error) if error.kind() == ErrorKind::DisplayHelp && !words.iter().any(is_long_help) => {
-            commands::print_brief();
+        // clap does not tell which of the three options has asked for help.
+        Err(error) if error.kind() == ErrorKind::DisplayHelp && !has("--help-") => {
+            let text = if has("--help") {
+                help::for_tree(words)
+            } else {
+                help::BRIEF.into()
+            };
+            if let Err(error) = commands::print(&text) {
+                log::debug!("cannot print the help: {error}");
+            }
             ExitCode::Success
         }
-        Err(error) => error.exit(),
+        Err(error) => cli::with_tip(error).exit(),
     }
 }
 
-/// Parses the command line of a run.
-fn parse() -> Result<Cli, clap::Error> {
+/// Parses the options and TESTS of a run.
+fn parse(words: &[OsString]) -> Result<Cli, clap::Error> {
     let mut command = Cli::command();
-    let words = joined_args();
-    let mut matches = command.try_get_matches_from_mut(&words)?;
-    let rerun = words
-        .into_iter()
+    let program = std::env::args_os()
         .next()
-        .map(|program| rerun_command::command(program, &command, &matches));
+        .unwrap_or_else(|| "runner".into());
+    let words = cli::joined(std::iter::once(&program).chain(words).cloned());
+    let mut matches = command.try_get_matches_from_mut(words)?;
+    let rerun = Some(rerun_command::command(program, &command, &matches));
     let cli =
         Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))?;
     Ok(Cli { rerun, ..cli })
-}
-
-fn is_long_help(word: &OsString) -> bool {
-    word.to_str().is_some_and(|word| word.starts_with("--h"))
 }
 
 /// Starts logging. Warns of an invalid level and ignores it.

@@ -11,5 +11,11 @@
     evalScript: function (code) { return library.evalScript(code); },
     // A detached buffer stays detached.
     detachArrayBuffer: function (buffer) { if (!buffer.detached) transfer.call(buffer); },
+    // QuickJS patches the harness of its checkout to call this; the patch's own fallback fails for large ranges.
+    codePointRange: function (start, end) {
+      var text = "";
+      for (var point = start; point < end; point++) text += String.fromCodePoint(point);
+      return text;
+    },
   });
 })(globalThis);

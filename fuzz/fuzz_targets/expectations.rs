@@ -1,4 +1,4 @@
-//! Feeds any bytes to the readers of expectations files (plain lists, tables and JavaScriptCore's files): they must
+//! Feeds any bytes to the readers of expectations files (plain lists, tables, and the files of engines): they must
 //! accept or reject them, and accepted entries must be found by name.
 
 #![no_main]
@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use flotilla_suites::syntax::python::Diagnostic;
 use flotilla_suites::expectations::entries::{Layer, Subject};
-use flotilla_suites::expectations::{EntryFile, Naming, Reading, Syntax, Variables, Vocabulary, jsc, plain, table};
+use flotilla_suites::expectations::{EntryFile, Naming, Reading, Syntax, Variables, Vocabulary, jsc, plain, skips, table};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|bytes: &[u8]| {
@@ -25,6 +25,13 @@ fuzz_target!(|bytes: &[u8]| {
         keywords: None,
     };
     check(plain::read(Path::new("fuzz.txt"), &text, Naming::Across));
+    check(plain::read_skips(Path::new("fuzz.txt"), &text, Naming::Across));
+    check(Ok(skips::quickjs(Path::new("fuzz.conf"), &text)));
+    for read in [skips::jsc, skips::boa, skips::hermes] {
+        if let Ok(file) = read(Path::new("fuzz"), &text) {
+            check(Ok(file));
+        }
+    }
     check(jsc::read(Path::new("fuzz.yaml"), &text, Naming::Across));
     check(table::read(Path::new("fuzz.toml"), &text, Naming::Within("s".into()), reading, &table::no_setup));
 });

@@ -40,6 +40,7 @@ impl TestCase {
             name: name.into(),
             variant: "default".into(),
             detail: None,
+            is_only_variant: false,
         };
         Self {
             args,

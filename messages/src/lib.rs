@@ -72,8 +72,8 @@ pub use judge::{
     Phase, SkipRule, Stream, TemplateRules, Uncaught,
 };
 pub use listing::{
-    Cases, Entry, ListCommand, ListOutput, ListRunner, Priority, Skip, SkippedTest, StartError,
-    TestGroup, Unrunnable,
+    Cases, Entry, Labels, ListCommand, ListOutput, ListRunner, Priority, Skip, SkippedTest,
+    StartError, TestGroup, Unrunnable,
 };
 pub use name::TestName;
 pub use outcome::{Captured, Exit, LeftBehind, Memory, Outcome, Output, Verdict, Warmth};

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::case::{CaseId, TestCase};
 use crate::name::TestName;
-use crate::outcome::{Exit, Output};
+use crate::outcome::{Captured, Exit, Memory, Output};
 
 /// The tests of a run. `suites` implements it; the scheduler takes the entries, and an executor asks for the case of
 /// one. Both are lazy: tests start running before listing is complete.
@@ -155,6 +155,7 @@ impl Unrunnable {
             name: String::new(),
             variant: String::new(),
             detail: None,
+            is_only_variant: false,
         };
         Self {
             name,
@@ -202,6 +203,24 @@ impl From<Output> for ListOutput {
             too_long: output.stdout.cut() > 0 || output.stderr.cut() > 0,
             stdout: output.stdout.bytes,
             stderr: output.stderr.bytes,
+        }
+    }
+}
+
+impl From<ListOutput> for Output {
+    fn from(output: ListOutput) -> Self {
+        Self {
+            exit: output.exit,
+            timed_out: output.timed_out,
+            stdout: Captured::whole(output.stdout),
+            stderr: Captured::whole(output.stderr),
+            duration: Duration::ZERO,
+            memory: Memory::default(),
+            left_behind: Vec::new(),
+            started: None,
+            cached: false,
+            warmth: None,
+            diagnosis: None,
         }
     }
 }
@@ -274,6 +293,23 @@ pub struct SkippedTest {
     pub id: String,
     /// Why it is skipped.
     pub skip: Skip,
+    /// The test's labels, if its suite has a score of conformance.
+    pub labels: Option<Labels>,
+}
+
+/// Labels of a test, for summaries.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Labels {
+    /// The first two directories of its path, such as `built-ins/Array`.
+    pub area: String,
+    /// The features that it names, as listed in `features.txt`.
+    pub features: Vec<String>,
+    /// The test's id in the specification, such as `sec-array.from`.
+    pub esid: Option<String>,
+    /// The test's id in the fifth edition (2009), for tests of that age.
+    pub es5id: Option<String>,
+    /// The test's id in the sixth edition (2015).
+    pub es6id: Option<String>,
 }
 
 #[cfg(test)]

@@ -18,6 +18,9 @@ pub struct TestName {
     pub variant: String,
     /// Distinguishes subtests of one variant (test262: `strict`); `None` if there is only one.
     pub detail: Option<String>,
+    /// True if the tree's tests have no other variant to tell apart, so that the printed name leaves this one out.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub is_only_variant: bool,
 }
 
 impl TestName {
@@ -39,6 +42,11 @@ impl TestName {
         self.variation_parts().collect::<Vec<_>>().join(", ")
     }
 
+    /// Whether the printed name has no part in brackets, although the test has a variant.
+    pub fn omits_variant(&self) -> bool {
+        self.is_only_variant && self.detail.is_none()
+    }
+
     fn variation_parts(&self) -> impl Iterator<Item = &str> {
         let variant = Some(self.variant.as_str()).filter(|variant| !variant.is_empty());
         variant.into_iter().chain(self.detail.as_deref())
@@ -56,6 +64,9 @@ impl fmt::Display for TestName {
             f.write_str(&self.name)?;
         } else {
             f.write_str(&typed(&self.path()))?;
+        }
+        if self.omits_variant() {
+            return Ok(());
         }
         let mut parts = self.variation_parts();
         let Some(first) = parts.next() else {
@@ -206,6 +217,7 @@ mod tests {
             name: "a/b".into(),
             variant: variant.into(),
             detail: detail.map(String::from),
+            is_only_variant: false,
         };
         assert_eq!(name("default", None).to_string(), "s/a/b (default)");
         assert_eq!(

@@ -258,7 +258,14 @@ impl Progress {
     fn peer(&mut self, PeerNews { peer, part }: &PeerNews) {
         let share = self.peers.entry(peer.clone());
         match part {
-            PeerPart::Idle { .. } => {}
+            PeerPart::Idle { reason } => {
+                // A peer that was not asked has no share.
+                share.and_modify(|share| {
+                    if share.sent.is_none() {
+                        share.out = Some(reason.clone());
+                    }
+                });
+            }
             PeerPart::Asked => share.or_default().asked = true,
             PeerPart::Joined { sent } => {
                 let share = share.or_default();

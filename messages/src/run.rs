@@ -23,6 +23,8 @@ pub struct RunHeader {
     pub rounds: Option<Rounds>,
     /// The seed of the tests' random order, with `--shuffle`.
     pub shuffle: Option<u32>,
+    /// The word that TESTS consists of, if it selects the tests whose names contain it.
+    pub name_part: Option<String>,
     /// The numbers of tests by expected outcome, with `--report`.
     pub forecast: Option<Forecast>,
     /// Messages about expectations without effect, with `--warn-unused`.
@@ -99,7 +101,7 @@ pub enum StopReason {
     Interrupted,
     /// SIGTERM.
     Terminated,
-    /// `--exit-after-n-failures` was reached, with this number of failures.
+    /// `--max-fail` was reached, with this number of failures.
     TooManyFailures(u64),
     /// `--total-timeout-sec` has passed.
     TotalTimeout,
@@ -116,7 +118,7 @@ pub enum StopReason {
     },
 }
 
-/// Formats a few words for the summary and for reports: `stopped after 100 failures: --exit-after-n-failures`.
+/// Formats a few words for the summary and for reports: `stopped after 100 failures: --max-fail`.
 impl fmt::Display for StopReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -126,7 +128,7 @@ impl fmt::Display for StopReason {
             // The option is not named: --until-fail stops there as well.
             Self::TooManyFailures(1) => "stopped after the first failure",
             Self::TooManyFailures(count) => {
-                return write!(f, "stopped after {count} failures: --exit-after-n-failures");
+                return write!(f, "stopped after {count} failures: --max-fail");
             }
             Self::EngineChanged => "the engine has changed",
             Self::Broken => "the run was aborted",

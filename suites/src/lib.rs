@@ -40,10 +40,11 @@ pub mod syntax;
 mod test262;
 mod v8;
 
+pub use custom::is_google_test;
 pub use files::select::Unmatched;
-pub use kind::{Bound, Conventions, Labels, Missing, Scoring};
+pub use kind::{Bound, Conventions, Missing, Scoring};
 pub use kit::cause::Cause;
-pub use kit::error::{EngineError, HostError, OpenError, OwnRunnerError, ReadError};
+pub use kit::error::{EngineError, HostError, OpenError, OwnRunnerError, ProbeError, ReadError};
 pub use kit::options::{
     ChangedFiles, Filter, FilterFacts, FlakyTests, Framework, Listings, NodeOptions, Options,
     Shard, Shell, Warming,
@@ -53,7 +54,9 @@ pub use plan::choose::Wanted;
 pub use plan::description::Description;
 pub use plan::inputs::{Inputs, Outside, RESERVED};
 pub use plan::instance::Listed;
-pub use plan::kinds::{TreeFeatures, find_root, has_suite};
+pub use plan::kinds::{
+    SETTINGS_FILE, TreeFeatures, default_test_root, find_root, has_suite, suite_of_file,
+};
 pub use plan::listed_tests::{ListedEntry, ListedTest, TestPart, listed_key};
 pub use plan::own_listing::{OwnListing, OwnTest};
 pub use plan::products::{Products, ProductsError};
@@ -65,5 +68,9 @@ pub use plan::tree::{Gaps, Tree};
 pub use syntax::filter::{FilterError, TestFilter, TestProperty};
 pub use syntax::frontmatter::FrontmatterError;
 pub use syntax::shlex::split as split_words;
-pub use test262::{Edition, Frontmatter, Hints, Host, SUITE as TEST262, area, proposed};
+pub use test262::{
+    Edition, Frontmatter, Hints, Host, HostCheck, SUITE as TEST262, ShellProbe, area,
+    fetch_command as test262_fetch_command, is_root as is_test262, proposed,
+    submodule as test262_submodule,
+};
 pub use v8::host_arch;

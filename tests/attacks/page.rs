@@ -227,8 +227,15 @@ fn no_login_is_made_for_a_port_that_the_daemon_does_not_have() {
         .unwrap();
     failed(start, 1, &["cannot listen", "web.address"]);
     machine.refused(&["web"], 1, &["not running"]);
-    machine.start(&[]);
-    machine.refused(&["web"], 1, &["page is off", "peerd.toml"]);
+    machine.start(&[&taken]);
+    machine.refused(&["web"], 1, &["could not turn the cluster page on"]);
+    drop(squatter);
+    assert!(
+        machine
+            .run(&["web", "--no-open"])
+            .stdout
+            .starts_with(b"http://127.0.0.1:")
+    );
 }
 
 #[test]

@@ -173,7 +173,7 @@ fn a_trees_configuration_writes_nothing_outside_the_root() {
             says(
                 &inside(&tree, &["--profile=ci"]),
                 2,
-                &[key, "must stay below the root"],
+                &["must stay below the root"],
             );
         }
     }

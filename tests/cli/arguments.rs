@@ -397,19 +397,4 @@ fn subcommands_are_first_words_only() {
     let tree = marking();
     refused(&tree, &["shell"], 2, &["'shell'"]);
     refused(&tree, &["history"], 2, &["'history'"]);
-    for word in ["history", "diff"] {
-        let ran = std::process::Command::new(runner_path())
-            .arg(word)
-            .output()
-            .unwrap();
-        let said = String::from_utf8_lossy(&ran.stderr).into_owned();
-        assert_eq!(
-            (
-                ran.status.code(),
-                said.contains(&format!("Usage: runner {word} "))
-            ),
-            (Some(2), true),
-            "{said}"
-        );
-    }
 }

@@ -617,10 +617,7 @@ fn subcommands_name_what_is_wrong() {
     says(
         &run_in(here, &["help", "histroy"]),
         2,
-        &[
-            "unknown subcommand 'histroy'; did you mean 'history'?",
-            "completions",
-        ],
+        &["'histroy'; did you mean 'history'?", "completions"],
     );
     says(&run_in(here, &["help"]), 0, &["Usage: runner"]);
     says(

@@ -160,7 +160,7 @@ fn the_configuration_of_another_runner_is_refused() {
     let tree = tree();
     tree.file(
         "test262.conf",
-        "# of QuickJS\n[config]\nstyle=new\n[exclude]\nmjsunit/bad\n",
+        "# of another runner\n[config]\nstyle=new\n[ignore]\nmjsunit/bad\n",
     );
     let ran = run(&tree, &["test262.conf"], &[]);
     says(

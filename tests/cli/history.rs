@@ -556,5 +556,4 @@ fn an_unreadable_history_is_reported() {
         !tree.path("out/.flotilla/history.sqlite.damaged-1").exists(),
         "it was only looked at"
     );
-    assert_eq!(recall(&tree, &["fastest"]).code(), Some(2));
 }

@@ -558,7 +558,7 @@ fn what_cannot_work_is_refused_before_the_run() {
         (
             ["--conformance", "c.md"],
             2,
-            "--conformance works only in a checkout of test262",
+            "--conformance works only for test262",
         ),
         (
             ["-j1", "history"],

@@ -343,11 +343,10 @@ fn one_difference_ends_warm_running() {
 #[test]
 fn real_engines_have_the_same_verdicts_warm() {
     let tree = checkout();
-    let refused = tree.run(&["--warm=10"]);
-    assert!(
-        refused.code() != Some(0) && refused.stderr().contains("cannot use --warm"),
-        "{}",
-        refused.all()
+    support::says(
+        &tree.run(&["--warm", "language/import"]),
+        0,
+        &["--warm has no effect"],
     );
     let Ok(node) = which::which("node") else {
         return skipped("node");

@@ -149,7 +149,7 @@ fn a_long_difference_is_shown_in_part() {
     );
     let out = ran.stdout();
     assert!(
-        out.contains("\n-38\n[... 163 more lines: --json-test-results=FILE (error_details) and --junitout=FILE have them]\nCommand: "),
+        out.contains("\n-38\n[... 163 more lines: --json-report=FILE (error_details) and --junit=FILE have them]\nCommand: "),
         "{out}"
     );
 }

@@ -239,7 +239,7 @@ fn too_many_failures_end_the_run() {
     let out = ran.stdout();
     assert!(out.contains("Too many failures"), "{out}");
     assert!(
-        out.contains(" not run (stopped after 3 failures: --exit-after-n-failures) ("),
+        out.contains(" not run (stopped after 3 failures: --max-fail) ("),
         "{out}"
     );
     let ran = tree.run(&["--exit-after-n-failures=0"]);

@@ -228,11 +228,7 @@ fn a_directory_of_suites_may_have_any_name() {
         0,
         &["10 tests: 9 passed, 1 failed as expected, 1 skipped ("],
     );
-    says(
-        &run(&[]),
-        2,
-        &["(a tree has test/SUITE/SUITE.status or suite.toml)"],
-    );
+    says(&run(&[]), 2, &["runner init"]);
 }
 
 #[test]

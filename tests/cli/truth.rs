@@ -353,7 +353,7 @@ fn names(tree: &Fixture, options: &[&str]) -> Vec<String> {
     assert!(matches!(ran.code(), Some(0 | 2)), "{}", ran.all());
     ran.stdout()
         .lines()
-        .filter(|line| line.ends_with(')'))
+        .filter(|line| line.contains('/'))
         .map(String::from)
         .collect()
 }

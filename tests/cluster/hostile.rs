@@ -118,7 +118,7 @@ async fn a_client_whose_platform_differs_is_refused_before_any_blob_moves() {
     .await;
     if cfg!(target_env = "gnu") {
         assert!(
-            refusal(&said).starts_with("the engine needs GLIBC_2.999, this machine has GLIBC_"),
+            refusal(&said).starts_with("the engine needs GLIBC_2.999, but the peer has GLIBC_"),
             "{said:?}"
         );
     }

@@ -349,6 +349,7 @@ fn a_name() -> TestName {
         name: "\u{1b}[2J".into(),
         variant: "default".into(),
         detail: None,
+        is_only_variant: false,
     }
 }
 

@@ -357,7 +357,7 @@ async fn a_shutdown_request_reaches_the_owner_of_the_daemon() {
     let mut client = cluster.client(0).await;
     assert_eq!(client.ask(Question::Shutdown).await.unwrap(), Answer::Done);
     let daemon = cluster.peers[0].daemon.as_mut().unwrap();
-    assert_eq!(daemon.ended().await, DaemonEvent::Asked);
+    assert_eq!(daemon.next_event().await, DaemonEvent::Asked);
     cluster.down(0).await;
     let mut polls = Polls::new();
     loop {

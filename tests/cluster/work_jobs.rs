@@ -198,7 +198,7 @@ async fn a_packet_for_somebody_else_or_of_another_link_or_key_is_refused() {
     let root = files.tree().root;
     let mut last = [0; 32];
     for (number, words) in [
-        "not for this machine",
+        "not for this peer",
         "another connection",
         "not by this link's key",
         "cannot be read",

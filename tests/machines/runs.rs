@@ -398,6 +398,6 @@ fn a_home_without_identity_is_reported_if_it_was_given() {
     let fixture = Fixture::with(&[("a", "exit 0")]);
     let ran = run(&fixture, &Machine::bare());
     assert_eq!(ran.code(), Some(0));
-    assert!(ran.stderr().contains("peerd setup"), "{}", ran.all());
+    assert!(ran.stderr().contains("peerd start"), "{}", ran.all());
     assert_eq!(fixture.run(&[]).stderr(), "", "and to nobody else");
 }

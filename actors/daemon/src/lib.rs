@@ -52,11 +52,13 @@ pub use settings::{Route, Settings, UdpSettings};
 pub use start::{Addresses, Daemon, StartError};
 pub use worker::{RunnerAt, WorkerError, serve_runner};
 
-/// The reason why a daemon must end.
+/// What the program around a daemon must act on. All but [`Self::PageWanted`] end the daemon.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DaemonEvent {
     /// A client of the Local port asked the daemon to shut down.
     Asked,
+    /// A client of the Local port asked for the cluster page.
+    PageWanted,
     /// The actor with this name has died. The daemon cannot work without it.
     Died(&'static str),
 }

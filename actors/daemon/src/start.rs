@@ -309,8 +309,8 @@ impl Daemon {
         }
     }
 
-    /// Waits for the event that ends the daemon.
-    pub async fn ended(&mut self) -> DaemonEvent {
+    /// Waits for the next event.
+    pub async fn next_event(&mut self) -> DaemonEvent {
         // Each actor holds a sender, so the channel closes only when all of them are gone.
         self.ended
             .recv()

@@ -148,7 +148,7 @@ async fn the_death_of_an_actor_is_the_end_of_the_daemon() {
     let (_dir, home) = home();
     let mut daemon = Daemon::start(&home, alone()).await.unwrap();
     daemon.trust().send(StopTrustStore).await.unwrap();
-    assert_eq!(daemon.ended().await, DaemonEvent::Died("TrustStore"));
+    assert_eq!(daemon.next_event().await, DaemonEvent::Died("TrustStore"));
     // Until the daemon has ended, no key is trusted, and requests are answered.
     assert!(
         daemon

@@ -376,6 +376,7 @@ impl Failed {
             name: format!("test-{}", test.0),
             variant: "unknown".into(),
             detail: None,
+            is_only_variant: false,
         };
         Self {
             id: name.path(),

@@ -46,6 +46,7 @@ pub fn name(id: CaseId) -> TestName {
         name: id.0.to_string(),
         variant: "default".into(),
         detail: None,
+        is_only_variant: false,
     }
 }
 

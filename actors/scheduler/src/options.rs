@@ -69,7 +69,7 @@ pub const INFRA_RETRIES: u32 = 3;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Reruns {
     /// Maximum number of attempts after the first one that counts; the first expected outcome ends them
-    /// (`--rerun-failures-count`). 0: no reruns. `None`: [the test's own number](flotilla_messages::TestCase::retries),
+    /// (`--retries`). 0: no reruns. `None`: [the test's own number](flotilla_messages::TestCase::retries),
     /// or none.
     pub count: Option<u32>,
     /// Maximum number of tests that are unexpected in their first attempt (`--rerun-failures-max`). If there are more,
@@ -80,7 +80,7 @@ pub struct Reruns {
     pub never_alone: bool,
 }
 
-/// The number of failures that ends a run early (`--exit-after-n-failures`).
+/// The number of failures that ends a run early (`--max-fail`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FailureLimit {
     /// The run stops at this many failures: unexpected verdicts, and flaky ones if these count. When reruns could

@@ -142,6 +142,7 @@ impl Commands {
             name: (id.0 + 1).to_string(),
             variant: "default".into(),
             detail: None,
+            is_only_variant: false,
         }
     }
 }

@@ -4,13 +4,15 @@
 //! can remove it. The URL has a random *place*, the path for which the cookie is valid. Browsers send cookies to
 //! all ports of a host, so a cookie for `/` would reach any other user's server.
 
+use std::net::SocketAddr;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use blake3::Hash;
+use flotilla_messages::port::local::Question;
 use flotilla_net::trust::identity::{Home, HomeError};
 use flotilla_report::format::span;
 use flotilla_report::terminal::is_capable;
@@ -177,8 +179,7 @@ pub fn open_page(home: &Home, args: &WebArgs) -> Result<(), CommandError> {
     let daemon = Online::find(home)?.ok_or(CommandError::NotRunning)?;
     // The question makes the neighbours report, so that the page is complete when it opens.
     daemon.ask(async |client| client.activities().await.map_err(OnlineError::from))?;
-    let server = home.ports()?.and_then(|ports| ports.web);
-    let mut server = server.ok_or_else(|| CommandError::NoPage(home.path().join(config::NAME)))?;
+    let mut server = page_address(home, &daemon)?;
     if let Some(port) = args.port {
         server.set_port(port.get());
     }
@@ -210,4 +211,31 @@ fn browse(file: &Path) -> io::Result<()> {
         .stderr(Stdio::null())
         .spawn()
         .map(drop)
+}
+
+/// Returns the address of the cluster page, which is turned on if it is off.
+fn page_address(home: &Home, daemon: &Online) -> Result<SocketAddr, CommandError> {
+    const MAX_WAIT: Duration = Duration::from_secs(5);
+    let published = || home.ports().map(|ports| ports?.web);
+    if let Some(address) = published()? {
+        return Ok(address);
+    }
+    daemon.ask(async |client| {
+        client
+            .ask(Question::ServePage)
+            .await
+            .map_err(OnlineError::from)
+    })?;
+    let asked = Instant::now();
+    while asked.elapsed() < MAX_WAIT {
+        if let Some(address) = published()? {
+            notice!(
+                "peerd: the cluster page is on until the daemon ends; to keep it on, set web.enabled in {}",
+                config::NAME
+            );
+            return Ok(address);
+        }
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    Err(CommandError::NoPage)
 }

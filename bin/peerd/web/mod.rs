@@ -63,11 +63,8 @@ struct Site {
 }
 
 impl WebServer {
-    /// Opens the port, if the page is enabled.
-    pub fn bind(home: &Home, settings: &config::Web) -> Result<Option<Self>, CommandError> {
-        if !settings.enabled {
-            return Ok(None);
-        }
+    /// Opens the port.
+    pub fn bind(home: &Home, settings: &config::Web) -> Result<Self, CommandError> {
         let access = Access::new(home, &settings.metrics_token)?;
         let failed = |source| ServeError::Listen {
             section: "web",
@@ -75,11 +72,11 @@ impl WebServer {
             source,
         };
         let listener = TcpListener::bind(settings.address).map_err(failed)?;
-        Ok(Some(Self {
+        Ok(Self {
             address: listener.local_addr().map_err(failed)?,
             listener,
             access,
-        }))
+        })
     }
 
     /// Returns the address, with the port that the system chose.

@@ -54,6 +54,8 @@ pub struct Context {
     pub shard: (u32, u32),
     /// The name of the V8 framework that the run follows (`--framework`), such as `standard_runner`.
     pub framework: &'static str,
+    /// The name of the tree, if it is a project with suites of its own choice.
+    pub project: Option<String>,
 }
 
 impl Context {
@@ -73,6 +75,7 @@ impl Context {
                 count,
             }),
             selection: self.selection.clone(),
+            project: self.project.clone(),
             framework: self.framework.into(),
             ..info
         }
@@ -95,6 +98,7 @@ impl Context {
             kept: info.compiled_dir.as_ref().map(|dir| os_string(dir).into()),
             failed_files: FailedFiles::recorded(reader.cases()),
             selection: info.selection.clone(),
+            project: info.project.clone(),
             again: words(&info.again_argv),
             shard: info.shard.as_ref().map_or((0, 1), |shard| {
                 (shard.number.saturating_sub(1), shard.count)

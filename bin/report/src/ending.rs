@@ -37,6 +37,8 @@ pub struct Ending {
     refuted: Option<String>,
     /// The number of failures for each result of comparing them with the baseline.
     compared: BTreeMap<Comparison, u64>,
+    /// The word that selected the tests, if it is only a part of their names.
+    name_part: Option<String>,
 }
 
 /// How to run only the failed tests again.
@@ -88,6 +90,7 @@ impl Ending {
             more_changed: 0,
             refuted: None,
             compared: BTreeMap::new(),
+            name_part: None,
         }
     }
 
@@ -142,6 +145,9 @@ impl Ending {
         {
             last = format!("{last}. {}.", conclusion.headline());
         }
+        if let Some(word) = &self.name_part {
+            last = format!("{last} [only names with '{}']", on_one_line(word));
+        }
         let style = if conclusion.is_passed() { "32" } else { "1;31" };
         let last = self.console.styled(style, &last);
         self.console.line(&last);
@@ -156,9 +162,7 @@ impl Ending {
             if !failed.is_grouped() {
                 return Vec::new();
             }
-            return vec![
-                "Use --json-test-results=FILE or --junitout=FILE to get all failures.".into(),
-            ];
+            return vec!["Use --json-report=FILE or --junit=FILE to get all failures.".into()];
         };
         let tests = match (failed.count(), end.flaky.len()) {
             (0, 0) => return Vec::new(),
@@ -243,6 +247,7 @@ impl Reporter for Ending {
         }
         match (&event.kind, &mut self.failed) {
             (EventKind::Finished(report), Some(failed)) => failed.note(report),
+            (EventKind::RunStarted(header), _) => self.name_part.clone_from(&header.name_part),
             (EventKind::RunFinished(end), _) => self.end(end),
             _ => {}
         }
@@ -621,7 +626,7 @@ mod tests {
         };
         assert_eq!(
             of(StopReason::TooManyFailures(100), 3867, true),
-            "133 tests: 33 passed, 100 failed, 3867 not run (stopped after 100 failures: --exit-after-n-failures) \
+            "133 tests: 33 passed, 100 failed, 3867 not run (stopped after 100 failures: --max-fail) \
              (0.47 s)"
         );
         assert!(of(StopReason::Terminated, 7, false).contains("7 or more not run (terminated)"));

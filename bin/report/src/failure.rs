@@ -218,7 +218,7 @@ fn difference_lines(difference: &str, console: &Console) -> Vec<String> {
     lines.extend(body.iter().take(MAX_DIFFERENCE_LINES).map(colored));
     if let more @ 1.. = body.len().saturating_sub(MAX_DIFFERENCE_LINES) {
         lines.push(format!(
-            "[... {more} more lines: --json-test-results=FILE (error_details) and --junitout=FILE have them]"
+            "[... {more} more lines: --json-report=FILE (error_details) and --junit=FILE have them]"
         ));
     }
     lines
@@ -315,7 +315,7 @@ pub fn shown_stream(captured: &Captured, color: bool) -> String {
     let mut parts = vec![printable_lines(&first, color)];
     if let more @ 1.. = all - first.len() - last.len() {
         parts.push(format!(
-            "... {more} lines omitted: --junitout=FILE has them ..."
+            "... {more} lines omitted: --junit=FILE has them ..."
         ));
     }
     if let cut @ 1.. = captured.cut() {
@@ -373,7 +373,7 @@ mod tests {
 
     #[test]
     fn both_ends_of_a_long_stream_are_shown() {
-        let note = "... 800 lines omitted: --junitout=FILE has them ...\n";
+        let note = "... 800 lines omitted: --junit=FILE has them ...\n";
         let shown = text(&Captured::whole(numbered(0..1000)));
         assert_eq!(
             shown,

@@ -4,6 +4,10 @@ use flotilla_messages::{BuildHeader, Event, EventKind, Forecast, Reporter, Round
 
 use crate::console::Console;
 use crate::format::clause;
+use crate::printable::on_one_line;
+
+/// The number of build options that are named without `--verbose`.
+const MAX_DETECTED: usize = 4;
 
 /// A reporter that prints the first lines of a run.
 pub struct Header {
@@ -29,7 +33,7 @@ impl Reporter for Header {
 }
 
 fn lines(header: &RunHeader, quiet: bool) -> Vec<String> {
-    let mut lines = Vec::new();
+    let mut lines = Vec::from_iter(header.name_part.as_deref().map(name_part));
     if !quiet {
         lines.extend(header.builds.iter().flat_map(build));
     }
@@ -58,6 +62,10 @@ fn build(build: &BuildHeader) -> Vec<String> {
     if let Some(dir) = &build.build_dir {
         let detected = match build.detected.as_slice() {
             [] => String::new(),
+            // The options that ask for the rules ask for details.
+            many if many.len() > MAX_DETECTED && build.rules.is_none() => {
+                format!(" ({} build options; -v lists them)", many.len())
+            }
             detected => format!(" ({})", detected.join(", ")),
         };
         lines.push(format!("Build found: {}{detected}", dir.display()));
@@ -76,6 +84,14 @@ fn build(build: &BuildHeader) -> Vec<String> {
     lines.push(format!("Running tests{of} with {engine}{variants}"));
     lines.extend(build.rules.as_ref().map(|rules| format!("Rules: {rules}")));
     lines
+}
+
+/// Says that a word was taken as a part of names.
+pub fn name_part(word: &str) -> String {
+    format!(
+        "Selected the tests whose names contain '{}'.",
+        on_one_line(word)
+    )
 }
 
 /// Says that the order is random, and how to repeat it.

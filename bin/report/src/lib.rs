@@ -61,7 +61,7 @@ pub use files::regenerate::Regenerate;
 pub use files::v8_logs::{Completion, Flakiness, Schedule, SystemMemory};
 pub use files::{ReportError, ReportFile, ReportFiles, is_protected, refuse_links};
 pub use github::{Github, GithubStep};
-pub use header::{Header, overview, random_order};
+pub use header::{Header, name_part, overview, random_order};
 pub use html::{AboutRun, HtmlReport, PageChange, PageChanges};
 pub use repeats::Repeats;
 pub use slowest::{CUTOFF, Times};

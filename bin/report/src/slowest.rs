@@ -194,6 +194,7 @@ mod tests {
                 name: millis.to_string(),
                 variant: "default".into(),
                 detail: None,
+                is_only_variant: false,
             },
             id: String::new(),
             outcome: Outcome::Pass,

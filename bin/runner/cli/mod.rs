@@ -1,4 +1,4 @@
-//! The command line: V8's option names, grouped by task.
+//! The command line, grouped by task. Where V8 has an unusual name for an option, that is an alias.
 
 pub mod builds;
 pub mod legacy;
@@ -12,18 +12,20 @@ mod spelling_tests;
 use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
 
-use clap::Parser;
-use flotilla_report::Rerun;
-use flotilla_report::record::RunRef;
-
-use crate::manual;
-use crate::runner::config::executors::ExecutorOptions;
-use crate::runner::config::settings::{Framework, ListFormat, Settings};
 use builds::{BuildFlags, Builds};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{ArgAction, Parser};
+use flotilla_report::Rerun;
+use flotilla_report::record::{RunRef, os_string};
+use flotilla_suites::Shard;
 use legacy::Legacy;
 use modes::{Control, Special, Test262};
 use node::Node;
 use selection::{Choosing, TestList, TestListError};
+
+use crate::manual;
+use crate::runner::config::executors::ExecutorOptions;
+use crate::runner::config::settings::{Framework, ListFormat, Settings};
 
 /// The headings of `--help` by which other code picks options.
 pub mod heading {
@@ -39,34 +41,42 @@ pub mod heading {
     pub const EXECUTORS: &str = "ssh, Slurm and Remote Execution";
 }
 
-/// The end of `runner --help`. The manual page keeps only lines that begin with a blank, and empty ones.
+/// All subcommands.
+pub const SUBCOMMANDS: [&str; 16] = [
+    "run",
+    "list",
+    "init",
+    "host",
+    "why",
+    "runs",
+    "history",
+    "bisect",
+    "diff",
+    "peers",
+    "verify",
+    "worker",
+    "shell",
+    "completions",
+    "man",
+    "help",
+];
+
+/// The end of `runner --help-all`. The manual page keeps only lines that begin with a blank, and empty ones.
 const AFTER_HELP: &str = "\
 TESTS can be
   mjsunit                        a suite
   mjsunit/array-sort             a test
   'webkit/fast/*', '*array*'     a glob
+  array-sort                     alone: the tests whose names contain this
   d8_default                     a group of suites that the tree defines
-  test/mjsunit/array-sort.js     the path of a test or directory
+  test/mjsunit/array-sort.js     the path of a test or directory, also in a checkout of test262
+  ./build/unit_tests             a GoogleTest binary
   fs, 'parallel/test-(fs|os)-*'  in Node.js: a subsystem, or regular expressions
 
 Without TESTS, the group 'default' runs, or every suite if the tree has no groups.
 
-Subcommands:
-  why            Explain a test, or the machines of a run
-  runs           List, replay, compare and exchange recorded runs
-  history        Show durations, flaky tests and changed outcomes of earlier runs
-  bisect         Find the commit that made tests fail
-  diff           Compare the results of two runs
-  peers          Show the machines that a run with these options would use, and why not
-  verify         Compare the tests that would run with those of V8's or Node's own runner
-  worker         Run tests for another runner (see --launch)
-  shell          Run scripts in the built-in shell
-  completions    Print completions for a shell
-  man            Write manual pages
-  help COMMAND   Print help for a subcommand
-
-If the tree has a suite with such a name, 'runner --subcommand NAME' is the subcommand, and
-'runner -- NAME' runs the suite.
+'runner --help' lists the subcommands. If the tree has a suite with the name of one,
+'runner --subcommand NAME' is the subcommand, and 'runner -- NAME' runs the suite.
 
 Exit codes:
   0  all outcomes were as expected
@@ -77,12 +87,12 @@ Exit codes:
   5  internal error, unreadable tree, changed engine, or a report that could not be written";
 
 options! {
-    /// Runs a JavaScript engine's test suites.
+    /// Flotilla's test runner: runs a JavaScript engine's test suites, on one machine or many.
     #[derive(Debug, Parser)]
     #[command(
         name = "runner",
         version = manual::version(),
-        override_usage = "runner [OPTIONS] [TESTS]...\n       runner why|runs|history|bisect|diff|peers|verify|worker|shell|completions|man|help ...",
+        override_usage = "runner [OPTIONS] [TESTS]...\n       runner COMMAND ...",
         max_term_width = 110,
         args_override_self = true,
         // As Python's optparse does, which V8 uses.
@@ -128,6 +138,11 @@ options! {
         /// How often tests run.
         [group] #[command(flatten)]
         pub control: Control,
+
+        /// Run the Nth of M shards, counted from 1, as in 2/3.
+        [harmless]
+        #[arg(long, value_name = "N/M", value_parser = shard, conflicts_with_all = ["shard_count", "node_shard"], help_heading = heading::SELECTION)]
+        pub shard: Option<Shard>,
 
         /// Split the tests into N shards; --shard-run selects the one to run.
         [harmless] #[arg(long, value_name = "N", requires = "shard_run", help_heading = heading::SELECTION)]
@@ -222,10 +237,28 @@ options! {
         /// Options accepted from V8's runners.
         [group] #[command(flatten)]
         pub legacy: Legacy,
+
+        /// Print all options, also those without effect.
+        [harmless] #[arg(long, action = ArgAction::HelpLong, help_heading = heading::OUTPUT)]
+        pub help_all: Option<bool>,
     }
 }
 
+fn shard(text: &str) -> Result<Shard, &'static str> {
+    let numbers = text
+        .split_once('/')
+        .and_then(|(n, m)| Some((n.parse().ok()?, m.parse().ok()?)));
+    numbers
+        .and_then(|(n, m)| Shard::new(n, m))
+        .ok_or("expected N/M with N from 1 to M, such as 2/3")
+}
+
 impl Cli {
+    /// Returns the command line of a run without any option.
+    pub fn plain() -> Self {
+        Self::parse_from(["runner"])
+    }
+
     /// Adds the tests of `--test-list` to TESTS, and returns that list.
     ///
     /// # Errors
@@ -246,23 +279,82 @@ impl Cli {
     }
 }
 
-/// Returns this process's command line, with `--shuffle 5` and `--rerun-failed 12` as one word each: clap cannot tell a
-/// seed or a run from a suite.
-pub fn joined_args() -> Vec<OsString> {
+/// Returns a command line with `--shuffle 5`, `--warm 100` and `--rerun-failed 12` as one word each: clap cannot tell a
+/// number or a run from a suite.
+pub fn joined(given: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     let mut words: Vec<OsString> = Vec::new();
-    for word in std::env::args_os() {
-        match (
-            words.last_mut(),
-            word.to_str().and_then(|word| word.parse::<u32>().ok()),
-        ) {
-            (Some(option), Some(seed)) if option == "--shuffle" => option.push(format!("={seed}")),
-            (Some(option), _) if option == "--rerun-failed" && is_run(&word) => {
-                option.extend(["=".into(), word]);
-            }
+    for word in given {
+        let is_number = word
+            .to_str()
+            .is_some_and(|word| word.parse::<u32>().is_ok());
+        let is_value = match words.last().and_then(|option| option.to_str()) {
+            Some("--shuffle" | "--warm") => is_number,
+            Some("--rerun-failed") => is_run(&word),
+            _ => false,
+        };
+        match words.last_mut() {
+            Some(option) if is_value => option.extend(["=".into(), word]),
             _ => words.push(word),
         }
     }
     words
+}
+
+/// Returns the recorded command line of a run as [`Cli`] parses it: [`joined`], and without the subcommand `run`.
+pub fn recorded(argv: &[String]) -> Vec<OsString> {
+    let mut words = joined(argv.iter().map(|word| os_string(word)));
+    let subcommand = match Vec::from_iter(argv.iter().map(String::as_str))[..] {
+        [_, "run" | "--subcommand=run", ..] => 1..2,
+        [_, "--subcommand", "run", ..] => 1..3,
+        _ => 0..0,
+    };
+    words.drain(subcommand);
+    words
+}
+
+/// Options of other runners that this one lacks, separated by blanks, with what to type instead.
+const TIPS: [(&str, &str); 8] = [
+    (
+        "-k -R --gtest_filter",
+        "'runner WORD' runs the tests whose names contain WORD; -E takes an expression",
+    ),
+    ("-x", "--fail-fast stops at the first failure"),
+    (
+        "--no-fail-fast",
+        "--max-fail=0 runs all tests, however many fail",
+    ),
+    (
+        "--last-failed",
+        "--rerun-failed runs the tests that failed last time",
+    ),
+    ("-N --collect-only", "'runner list' lists the tests"),
+    ("--partition", "--shard 2/3 runs a part of the tests"),
+    ("--ignored", "--run-skipped runs skipped tests too"),
+    (
+        "--output-on-failure",
+        "the output of failures is shown anyway; see --show-output",
+    ),
+];
+
+/// Replaces clap's tips for an unknown option: nobody wants to pass one as the name of a test.
+pub fn with_tip(mut error: clap::Error) -> clap::Error {
+    if error.kind() != ErrorKind::UnknownArgument {
+        return error;
+    }
+    error.remove(ContextKind::Suggested);
+    let option = error.get(ContextKind::InvalidArg).map(ToString::to_string);
+    if let Some((_, tip)) = TIPS.iter().find(|(known, _)| {
+        known
+            .split(' ')
+            .any(|known| Some(known) == option.as_deref())
+    }) {
+        error.remove(ContextKind::SuggestedArg);
+        error.insert(
+            ContextKind::Suggested,
+            ContextValue::StyledStrs(vec![tip.into()]),
+        );
+    }
+    error
 }
 
 /// Whether a word after `--rerun-failed` is taken for a run instead of one of TESTS.

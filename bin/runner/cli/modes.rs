@@ -21,7 +21,7 @@ options! {
     #[command(next_help_heading = heading::SPECIAL_RUNS)]
     pub struct Special {
         /// Run each test N times, and print how often each one failed. Failures do not stop the run, unless
-        /// --exit-after-n-failures is given.
+        /// --max-fail is given.
         [harmless] #[arg(long, value_name = "N", visible_alias = "repeat", conflicts_with = "random_seed_stress_count")]
         stress: Option<NonZeroU32>,
         /// Run each test N times with a new seed each time, or always with that of --random-seed if given; 0 repeats
@@ -35,8 +35,8 @@ options! {
         [program] #[arg(long, value_name = "DIR")]
         sancov_dir: Option<PathBuf>,
         /// Update expected files that differ from what their tests print, and create missing ones.
-        [path] #[arg(long, visible_alias = "update")]
-        pub regenerate_expected_files: bool,
+        [path] #[arg(long, visible_alias = "regenerate-expected-files")]
+        pub update: bool,
 
         /// Run one test at a time, on this machine, and print its output as it arrives. Verdicts do not change.
         /// Prints a line per test, unless --progress is given.
@@ -148,15 +148,19 @@ options! {
     #[derive(Clone, Debug, Default, Args)]
     pub struct Control {
         /// Repeat the tests until an outcome is unexpected, --total-timeout-sec expires or Ctrl-C is pressed. The
-        /// first unexpected outcome ends the round, unless --exit-after-n-failures is given.
+        /// first unexpected outcome ends the round, unless --max-fail is given.
         [harmless]
         #[arg(long, conflicts_with_all = ["list", "list_format", "cat"], help_heading = heading::REPEATS)]
         pub until_fail: bool,
 
+        /// Stop the run at the first unexpected outcome: same as --max-fail=1.
+        [harmless] #[arg(long, conflicts_with = "max_fail", help_heading = "Execution")]
+        pub fail_fast: bool,
+
         /// Run only the tests that failed, were flaky or did not run last time in this configuration, or in RUN (see
         /// runner runs).
         [path]
-        #[arg(long, value_name = "RUN", require_equals = true, conflicts_with = "cat", help_heading = heading::REPEATS)]
+        #[arg(long, alias = "lf", value_name = "RUN", require_equals = true, conflicts_with = "cat", help_heading = heading::REPEATS)]
         pub rerun_failed: Option<Option<RunRef>>,
 
         /// Run again whenever the engine or a selected test has changed, until Ctrl-C is pressed.
@@ -188,7 +192,7 @@ options! {
         #[arg(long, conflicts_with_all = ["list", "list_format", "cat", "debugger", "until_fail"], help_heading = heading::REPORTS)]
         pub open: bool,
 
-        /// Write the events of the run to this file as they happen, one JSON object per line; see docs/events.md.
+        /// Write the events of the run to this file as they happen, one JSON object per line.
         /// With -, they go to standard output, and everything else to standard error.
         [path]
         #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "list_format", "cat", "debugger"], help_heading = heading::REPORTS)]
@@ -207,12 +211,12 @@ options! {
         pub flakiness_results: Option<PathBuf>,
 
         /// Write the start and end time of every attempt to this file [default: test_schedule.log beside the file of
-        /// --json-test-results, if the tree's own runner writes one].
+        /// --json-report, if the tree's own runner writes one].
         [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         pub log_test_schedule: Option<PathBuf>,
 
         /// Write the system's memory usage to this file every two seconds [default: memory_stats.log beside the file
-        /// of --json-test-results, if the tree's own runner writes one].
+        /// of --json-report, if the tree's own runner writes one].
         [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         pub log_system_memory: Option<PathBuf>,
     }
@@ -250,8 +254,8 @@ options! {
         pub features: Vec<String>,
 
         /// Run up to N tests in one process of d8, node or SpiderMonkey, each in a new realm. A test that does not pass there
-        /// runs again in a process of its own.
-        [harmless] #[arg(long, value_name = "N", value_parser = count)]
+        /// runs again in a process of its own [default N: 500].
+        [harmless] #[arg(long, value_name = "N", value_parser = count, require_equals = true, num_args = 0..=1, default_missing_value = "500")]
         warm: Option<NonZeroU32>,
 
         /// Percentage of warm passes to check in a process of their own. One difference ends warm running [default: 1].
@@ -262,10 +266,10 @@ options! {
         [path] #[arg(long, value_name = "DIR")]
         pub keep_compiled: Option<PathBuf>,
 
-        /// Write how many tests pass in each area and edition, or each module of Node.js, to this file: as JSON if its
-        /// name ends in .json, else as Markdown.
+        /// Write how many tests pass in each directory, feature and edition, or each module of Node.js, to this file: a
+        /// page (.html), a badge (.svg), JSON (.json), or else Markdown. Can be repeated.
         [path] #[arg(long, value_name = "FILE")]
-        pub conformance: Option<PathBuf>,
+        pub conformance: Vec<PathBuf>,
     }
 }
 

@@ -27,7 +27,7 @@ options! {
         /// Not supported: link the directory into test/, or use --test-root.
         [harmless] #[arg(short, long, value_name = "DIR")]
         suite: Vec<PathBuf>,
-        /// No effect: use --rerun-failures-count, or --rerun-failed with --stress.
+        /// No effect: use --retries, or --rerun-failed with --stress.
         [harmless] #[arg(long, value_name = "N")]
         measure_flakiness: Option<u32>,
         [harmless] #[arg(short = 'J', hide = true)]
@@ -97,7 +97,7 @@ impl Node {
             ),
             (
                 self.measure_flakiness.is_some(),
-                "--measure-flakiness has no effect: use --rerun-failures-count=N, or afterwards --rerun-failed --stress=N",
+                "--measure-flakiness has no effect: use --retries=N, or afterwards --rerun-failed --stress=N",
             ),
         ];
         let of_node = [

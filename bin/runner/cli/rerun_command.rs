@@ -22,10 +22,10 @@ const HEADINGS: [&str; 6] = [
     heading::OUTPUT,
 ];
 /// Further options that it leaves out, by their ids.
-const OPTIONS: &[&str] = option_ids!(Cli: shard_count, shard_run, node.node_shard, settings.total_timeout_sec,
+const OPTIONS: &[&str] = option_ids!(Cli: shard, shard_count, shard_run, control.fail_fast, node.node_shard, settings.total_timeout_sec,
     test262.conformance, test262.keep_compiled);
 /// The option that limits the number of failures, by its id.
-const LIMIT: &str = option_ids!(Cli: settings.exit_after_n_failures)[0];
+const LIMIT: &str = option_ids!(Cli: settings.max_fail)[0];
 /// The maximum length of the TESTS that it repeats, in bytes. Without them, it also runs tests that failed in earlier runs.
 const MAX_TESTS_LEN: usize = 4000;
 
@@ -47,8 +47,7 @@ pub fn command(program: OsString, cli: &Command, matches: &ArgMatches) -> Rerun 
     }
     let given = matches.get_one::<u64>(LIMIT).copied();
     let with_limit = |limit: Option<u64>| {
-        let option =
-            limit.map(|limit| ["--exit-after-n-failures".into(), limit.to_string().into()]);
+        let option = limit.map(|limit| ["--max-fail".into(), limit.to_string().into()]);
         let words = again[..before]
             .iter()
             .cloned()
@@ -164,6 +163,11 @@ mod tests {
                 let Some(again) = command(words) else {
                     panic!("{word} is refused")
                 };
+                let word = if word == "--warm" {
+                    "--warm=500"
+                } else {
+                    &word
+                };
                 assert_eq!(again.command, format!("runner {word} --rerun-failed s/a"));
             }
         }
@@ -179,15 +183,15 @@ mod tests {
     #[test]
     fn the_limit_of_failures_stays_or_is_lifted_where_there_are_more() {
         let again = |words: &[&str]| command(words.iter().map(OsString::from)).unwrap();
-        let lifted = "runner --exit-after-n-failures 0 --rerun-failed s";
+        let lifted = "runner --max-fail 0 --rerun-failed s";
         for (words, command, limit) in [
             (vec!["runner", "s"], "runner --rerun-failed s", 100),
             (
-                vec!["runner", "--exit-after-n-failures=7", "s"],
-                "runner --exit-after-n-failures 7 --rerun-failed s",
+                vec!["runner", "--max-fail=7", "s"],
+                "runner --max-fail 7 --rerun-failed s",
                 7,
             ),
-            (vec!["runner", "--exit-after-n-failures=0", "s"], lifted, 0),
+            (vec!["runner", "--max-fail=0", "s"], lifted, 0),
         ] {
             let again = again(&words);
             assert_eq!(
@@ -214,7 +218,7 @@ mod tests {
                 "--time",
                 "mjsunit/a*"
             ]),
-            "./runner --root 'a tree' --shell node -j 4 --rerun-failed 'mjsunit/a*'"
+            "./runner --root 'a tree' --shell node --jobs 4 --rerun-failed 'mjsunit/a*'"
         );
         assert_eq!(
             again(&[
@@ -223,7 +227,7 @@ mod tests {
                 "--extra-flags",
                 "c",
                 "--isolates",
-                "--junitout=x",
+                "--junit=x",
                 "--rerun-failed"
             ]),
             "runner '--extra-flags=--a b' --extra-flags c --isolates --rerun-failed"

@@ -34,7 +34,7 @@ options! {
         [harmless] #[arg(long, value_name = "TESTS", help_heading = heading::SELECTION)]
         pub exclude: Vec<OsString>,
 
-        /// Run only tests that match this expression, such as 'suite(mjsunit) and not slow'; see docs/selecting.md.
+        /// Run only tests that match this expression, such as 'suite(mjsunit) and not slow'; see runner help filter.
         /// Can be repeated: a test must match every expression.
         [harmless] #[arg(short = 'E', long, value_name = "EXPR", help_heading = heading::SELECTION)]
         pub filter: Vec<String>,

@@ -24,10 +24,6 @@ options! {
     /// The options of `runner history`.
     #[derive(Debug, Parser)]
     pub(crate) struct HistoryCommand {
-        /// What to show: the slowest tests, flaky tests, or tests whose outcome changed, latest first.
-        [harmless] #[arg(value_name = "slowest|flaky|changed")]
-        what: HistoryView,
-
         /// Print a JSON array instead of text.
         [harmless] #[arg(long)]
         json: bool,
@@ -50,7 +46,7 @@ enum HistoryView {
 
 /// The options that `--help` shows: those that choose a tree and a configuration. A run's other options are accepted,
 /// but hidden.
-const VISIBLE: &[&str] = option_ids!(HistoryCommand: what, json, n, run.tests, run.root, run.no_config,
+const VISIBLE: &[&str] = option_ids!(HistoryCommand: json, n, run.tests, run.root, run.no_config,
     run.builds.arch_and_mode, run.settings.outdir, run.settings.arch, run.settings.mode, run.settings.test_root,
     run.settings.shell, run.settings.shell_dir, run.settings.isolates, run.settings.gc_stress,
     run.settings.extra_flags, run.settings.command_prefix);
@@ -60,10 +56,11 @@ pub fn command() -> Command {
     showing_only(HistoryCommand::command(), VISIBLE)
         .name("runner history")
         .bin_name("runner history")
-        .override_usage("runner history [OPTIONS] <slowest|flaky|changed> [TESTS]...")
+        .override_usage("runner history [OPTIONS] [slowest|flaky|changed] [TESTS]...")
         .about("Shows the history of a tree: durations and outcomes of earlier runs")
         .after_help(
-            "A test is flaky if it failed and then passed in the same run (--rerun-failures-count), or if \
+            "Without slowest, flaky or changed, all three lists are shown; with --json, the first.\n\n\
+             A test is flaky if it failed and then passed in the same run (--retries), or if \
              its outcome changed \
              between two runs of the same engine, files, command and expectation.\n\n\
              Shows all configurations. To select one, repeat the options of its runs, such as --arch, --mode, --shell, \
@@ -77,23 +74,27 @@ pub fn command() -> Command {
 
 /// Runs the command; the first of `words` is `history`.
 pub fn main(words: Vec<OsString>) -> Result<(), CommandError> {
-    let HistoryCommand {
-        what,
-        json,
-        n,
-        mut run,
-    } = from_matches(&command().get_matches_from(words));
+    let HistoryCommand { json, n, mut run } = from_matches(&command().get_matches_from(words));
+    let named = run
+        .tests
+        .first()
+        .and_then(|word| HistoryView::from_str(word.to_str()?, false).ok());
+    run.tests.drain(..usize::from(named.is_some()));
+    let views = match named {
+        Some(view) => vec![view],
+        None if json => vec![HistoryView::Slowest],
+        None => HistoryView::value_variants().to_vec(),
+    };
     if run.choosing.narrows() {
         return Err(CommandError::Narrowed);
     }
     run.add_listed_tests().map_err(AppError::from)?;
     let chooses = chooses(&run);
-    let root = tree::locate(run.root.as_deref(), run.settings.test_root.is_some())?;
-    let settings = config::resolve(&mut run, &root)?;
-    let root = tree::tree_root(&root, &run, &settings)?;
+    let (root, settings) = tree::enter(&mut run, &config::tell)?;
     // Opened without tests: the requested ones may no longer be in the tree.
     let options = Options {
         build_with: run.made.variables(),
+        may_be_part: tree::may_be_part(&run),
         ..tree::options(&root, &settings, Vec::new())
     };
     let choices = run
@@ -125,15 +126,21 @@ pub fn main(words: Vec<OsString>) -> Result<(), CommandError> {
     let mut matched = BTreeSet::new();
     let mut all = Vec::new();
     for configuration in known {
-        let kept = reader.tests(&configuration, |test| {
+        let mut kept = reader.tests(&configuration, |test| {
             let name = IdParts::new(&test.id);
             printed_names.allow(name.path, &test.variation)
                 && wanted.takes(name.path, |text| {
                     matched.insert(text.to_owned());
                 })
-                && belongs(what, &test.record)
+                && views.iter().any(|view| belongs(*view, &test.record))
         })?;
-        all.push((configuration, sorted(what, kept)));
+        let has_one_variant = !json && kept.iter().all(|test| test.variation == "default");
+        if has_one_variant && descriptions.iter().all(|one| one.has_only_custom_suites) {
+            for test in &mut kept {
+                test.variation.clear();
+            }
+        }
+        all.push((configuration, kept));
     }
     let mut unknown: Vec<&str> = wanted
         .typed()
@@ -145,9 +152,9 @@ pub fn main(words: Vec<OsString>) -> Result<(), CommandError> {
         return Err(CommandError::NoTests(unknown.join(", ")));
     }
     let text = if json {
-        as_json(&all, n)
+        as_json(views[0], &all, n)
     } else {
-        as_text(what, &all, n)
+        as_text(&views, &all, n)
     };
     Ok(print(&text)?)
 }
@@ -174,9 +181,10 @@ fn belongs(what: HistoryView, record: &Record) -> bool {
     }
 }
 
-/// Sorts the tests as they are shown. Of two with the same names, only the one that ran last is kept: their ids differ
+/// Returns the tests of a list, sorted as they are shown. Of two with the same names, only the one that ran last is kept: their ids differ
 /// by the variant's number, which depends on the variants of the run.
-fn sorted(what: HistoryView, mut kept: Vec<KeptTest>) -> Vec<KeptTest> {
+fn sorted(what: HistoryView, all: &[KeptTest]) -> Vec<&KeptTest> {
+    let mut kept = Vec::from_iter(all.iter().filter(|test| belongs(what, &test.record)));
     kept.sort_by(|a, b| {
         let names = IdParts::new(&a.id).cmp(&IdParts::new(&b.id));
         names.then(b.record.last_run.cmp(&a.record.last_run))
@@ -199,28 +207,55 @@ fn sorted(what: HistoryView, mut kept: Vec<KeptTest>) -> Vec<KeptTest> {
     kept
 }
 
-fn as_text(what: HistoryView, all: &[(String, Vec<KeptTest>)], n: usize) -> String {
+fn as_text(views: &[HistoryView], all: &[(String, Vec<KeptTest>)], n: usize) -> String {
     let mut text = String::new();
     for (configuration, kept) in all {
-        text.push_str(&format!("{configuration}:\n"));
-        if kept.is_empty() {
-            text.push_str(match what {
-                HistoryView::Slowest => "  no durations yet\n",
-                HistoryView::Flaky => "  no flaky tests\n",
-                HistoryView::Changed => "  no changed outcomes\n",
-            });
-        }
-        for one in kept.iter().take(limit(n)) {
-            text.push_str(&format!("  {}\n", line(what, one)));
-        }
-        if kept.len() > limit(n) {
-            text.push_str(&format!(
-                "  ... and {} more (-n 0: all)\n",
-                kept.len() - limit(n)
-            ));
+        text.push_str(&format!("{}:\n", heading(configuration, all)));
+        for what in views {
+            let (title, none) = match what {
+                HistoryView::Slowest => ("slowest", "no durations yet"),
+                HistoryView::Flaky => ("flaky", "no flaky tests"),
+                HistoryView::Changed => ("changed", "no changed outcomes"),
+            };
+            let kept = sorted(*what, kept);
+            if kept.is_empty() {
+                text.push_str(&format!("  {none}\n"));
+            } else if views.len() > 1 {
+                text.push_str(&format!("  {title}:\n"));
+            }
+            for one in kept.iter().take(limit(n)) {
+                text.push_str(&format!("  {}\n", line(*what, one)));
+            }
+            if kept.len() > limit(n) {
+                text.push_str(&format!(
+                    "  ... and {} more (-n 0: all)\n",
+                    kept.len() - limit(n)
+                ));
+            }
         }
     }
     text
+}
+
+/// Returns a configuration as a heading. A long one keeps its build and engine, and the words that tell it from `all`.
+fn heading(configuration: &str, all: &[(String, Vec<KeptTest>)]) -> String {
+    const MAX_LENGTH: usize = 100;
+    if configuration.len() <= MAX_LENGTH {
+        return configuration.into();
+    }
+    let is_telling = |word: &&str| {
+        !all.iter()
+            .all(|(other, _)| other.split(' ').any(|own| own == *word))
+    };
+    let mut words = configuration.split(' ');
+    let mut shown = Vec::from_iter(
+        words
+            .by_ref()
+            .take("ARCH.MODE with ENGINE".split(' ').count()),
+    );
+    shown.push("...");
+    shown.extend(words.filter(is_telling));
+    shown.join(" ")
 }
 
 fn limit(n: usize) -> usize {
@@ -324,14 +359,14 @@ struct Shown<'a> {
     last_flaky: Option<String>,
 }
 
-fn as_json(all: &[(String, Vec<KeptTest>)], n: usize) -> String {
+fn as_json(what: HistoryView, all: &[(String, Vec<KeptTest>)], n: usize) -> String {
     let utc = |seconds: u64| {
         let some = (seconds > 0).then_some(seconds)?;
         Some(time(some)?.to_rfc3339_opts(SecondsFormat::Secs, true))
     };
     let mut shown = Vec::new();
     for (configuration, kept) in all {
-        for test in kept.iter().take(limit(n)) {
+        for test in sorted(what, kept).into_iter().take(limit(n)) {
             let KeptTest { id, record, .. } = test;
             shown.push(Shown {
                 configuration,

@@ -1,59 +1,39 @@
-//! The subcommands of `runner`, and the help of all of them.
+//! The subcommands of `runner`.
 //!
 //! Only the first word can be a subcommand, and only if the tree has no suite of that name. Nothing of the tree is opened
 //! to find that out.
 
 mod bisect;
+pub(crate) mod completion;
 pub mod diff;
+pub(crate) mod help;
 pub(crate) mod history;
+pub(crate) mod host;
+pub(crate) mod init;
 pub(crate) mod runs;
 pub(crate) mod verify;
 pub(crate) mod why;
 
 use std::ffi::OsString;
+use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use clap::{Arg, ArgMatches, Args, Command, CommandFactory, FromArgMatches};
+use clap::{Arg, ArgAction, ArgMatches, Args, Command, CommandFactory, FromArgMatches};
 use flotilla_history::DatabaseError;
 use flotilla_messages::ExitCode;
 use flotilla_messages::nearest::{hint, nearest};
 use flotilla_report::ReportError;
 use flotilla_report::printable::for_stdout;
 use flotilla_report::record::RecordError;
-use flotilla_suites::{find_root, has_suite};
+use flotilla_suites::{default_test_root, find_root, has_suite};
 
 use crate::manual::{self, CompletionsArgs, ManArgs, PagesError};
-use crate::runner::cli::{Cli, heading};
+use crate::runner::cli::{self, Cli, SUBCOMMANDS, heading};
+use crate::runner::config::settings::ListFormat;
 use crate::runner::error::AppError;
 use crate::runner::linux::worker;
 use crate::runner::{self, session};
-
-/// The text of `runner -h`: with the prompt, it fits a screen of 24 lines and 80 columns. `--help` has every option.
-const BRIEF: &str = "\
-Runs a JavaScript engine's test suites: V8's, Node's, test262 and your own.
-
-Usage: runner [OPTIONS] [TESTS]...           run tests [default: all]
-       runner why|runs|history|bisect ...    other commands, see runner help
-TESTS are suites, tests (mjsunit/array-sort), globs ('webkit/fast/*') or paths.
-
---root DIR                  test tree [default: this directory or one above it]
---shell PATH                engine to test [default: the tree's, else QuickJS]
---variants LIST             sets of engine flags, such as default or exhaustive
--j N                        number of tests to run in parallel
--t, --timeout SECONDS       time limit for each test
---exclude TESTS             do not run these tests
--E EXPR                     run only matching tests, such as 'not slow'
---list                      list tests instead of running them
---rerun-failed              run only tests that failed last time
---expectations FILE         read known failures from FILE
---ssh HOST,...              also run tests on these machines
---no-network                do not run tests on other machines (see peerd)
--p STYLE                    progress style: bar, plain, verbose, dots ...
---junitout FILE             write a JUnit report
---json-test-results FILE    write all results as JSON, for runner diff
---help                      print all options
-";
 
 /// Why a subcommand failed.
 #[derive(Debug, thiserror::Error)]
@@ -88,8 +68,18 @@ pub(crate) enum CommandError {
     Narrowed,
     #[error("cannot write the output: {0}")]
     Output(#[from] io::Error),
-    #[error("cannot print: {0}")]
-    Help(#[source] io::Error),
+    #[error("{} exists, and is left as it is", .0.display())]
+    Exists(PathBuf),
+    #[error("cannot write {}: {}", .0.display(), .1)]
+    Create(PathBuf, #[source] io::Error),
+    #[error("this is a checkout of {0}, which needs no runner.toml; see 'runner help {0}'")]
+    NoProject(&'static str),
+    #[error(
+        "found no engine, no test262 and no GoogleTest binary here\n    build the project first, or name your engine with --shell PATH\n    for other tests, see 'runner help suites'"
+    )]
+    NothingFound,
+    #[error("{0}")]
+    NoSuchHelp(String),
 }
 
 impl From<AppError> for CommandError {
@@ -109,7 +99,7 @@ impl CommandError {
             | Self::Report(_)
             | Self::Database(_)
             | Self::Output(_)
-            | Self::Help(_) => ExitCode::Broken,
+            | Self::Create(..) => ExitCode::Broken,
             _ => ExitCode::Usage,
         }
     }
@@ -120,9 +110,7 @@ pub(crate) fn run(words: Vec<OsString>) -> ExitCode {
     match dispatch(words) {
         Ok(code) => code,
         // The reader has closed the pipe, as `head` does.
-        Err(CommandError::Output(error) | CommandError::Help(error))
-            if error.kind() == io::ErrorKind::BrokenPipe =>
-        {
+        Err(CommandError::Output(error)) if error.kind() == io::ErrorKind::BrokenPipe => {
             ExitCode::Success
         }
         Err(error) => {
@@ -132,10 +120,18 @@ pub(crate) fn run(words: Vec<OsString>) -> ExitCode {
     }
 }
 
-fn dispatch(words: Vec<OsString>) -> Result<ExitCode, CommandError> {
+fn dispatch(mut words: Vec<OsString>) -> Result<ExitCode, CommandError> {
+    // The words after `shell` are those of a script.
+    if words.first().is_some_and(|name| name != "shell") {
+        words = cli::joined(words);
+    }
     let name = words.first().and_then(|name| name.to_str());
     let rest = words.get(1..).unwrap_or_default();
     match name.unwrap_or_default() {
+        "run" => return Ok(runner::run_tests(rest)),
+        "list" => return Ok(list(words)),
+        "init" => init::main(words)?,
+        "host" => return host::main(words),
         "runs" => return runs::main(words),
         "bisect" => return bisect::main(words),
         "diff" => return Ok(diff::main(words)),
@@ -157,23 +153,15 @@ fn dispatch(words: Vec<OsString>) -> Result<ExitCode, CommandError> {
         }
         "why" => why::main(words)?,
         "history" => history::main(words)?,
-        "completions" => {
-            let script = manual::completions(whole(), parse::<CompletionsArgs>(&words).shell);
-            io::stdout()
-                .write_all(&script)
-                .map_err(CommandError::Help)?;
-        }
-        "man" => manual::write_pages(whole(), &parse::<ManArgs>(&words).dir)?,
-        _ => help(rest)?,
+        "completions" => manual::print_completions("runner", &parse(&words))?,
+        "man" => manual::write_pages(
+            whole(),
+            &help::manual_sections(),
+            &parse::<ManArgs>(&words).dir,
+        )?,
+        _ => help::main(rest)?,
     }
     Ok(ExitCode::Success)
-}
-
-/// Prints [`BRIEF`].
-pub(crate) fn print_brief() {
-    if let Err(error) = print(BRIEF) {
-        log::debug!("cannot print the help: {error}");
-    }
 }
 
 /// The command line with its subcommands, for documents. A run itself is parsed without them, since any word can be the
@@ -183,6 +171,10 @@ pub(crate) fn whole() -> Command {
         command.name(name).bin_name(format!("runner {name}"))
     };
     Cli::command().disable_help_subcommand(true).subcommands([
+        Command::new("run").about("Runs tests; the word can be left out"),
+        about("list", list_command()),
+        about("init", init::command()),
+        about("host", host::command()),
         about("why", why::command()),
         about("runs", runs::command()),
         about("history", history::command()),
@@ -196,8 +188,40 @@ pub(crate) fn whole() -> Command {
         about("completions", command_with::<CompletionsArgs>())
             .about("Prints completions for a shell"),
         about("man", command_with::<ManArgs>()).about("Writes manual pages to a directory"),
-        Command::new("help").about("Prints help for runner or for one of these commands"),
+        Command::new("help")
+            .arg(Arg::new("TOPIC").value_parser(help::topics()))
+            .about("Prints a guide, or help for one of these commands"),
     ])
+}
+
+/// The command line of `runner list`: that of a run, with `--json`. Its help shows only the options that choose tests.
+fn list_command() -> Command {
+    let json = Arg::new("json")
+        .long("json")
+        .action(ArgAction::SetTrue)
+        .help_heading(heading::LISTING);
+    Cli::command()
+        .name("runner list")
+        .bin_name("runner list")
+        .override_usage("runner list [OPTIONS] [TESTS]...")
+        .about("Lists the tests that a run with these options would run")
+        .arg(json.help("Print one JSON object per line, for skipped tests too"))
+        .mut_args(|arg| shown_under(arg, &[heading::LISTING, heading::SELECTION, heading::TREE]))
+}
+
+/// Runs `runner list`.
+fn list(mut words: Vec<OsString>) -> ExitCode {
+    // With the option, clap refuses those that need a run.
+    words.insert(1, "--list".into());
+    let matches = list_command()
+        .try_get_matches_from(words)
+        .unwrap_or_else(|error| cli::with_tip(error).exit());
+    let mut cli: Cli = from_matches(&matches);
+    if matches.get_flag("json") {
+        cli.list_format = Some(ListFormat::Json);
+    }
+    runner::start_logging();
+    session::main(cli)
 }
 
 /// The command line of `runner peers`: that of a run. Its help shows only the options that choose machines.
@@ -270,28 +294,22 @@ fn parse<A: Args + FromArgMatches>(words: &[OsString]) -> A {
     )
 }
 
-/// `help`, or `help COMMAND`.
-fn help(words: &[OsString]) -> Result<(), CommandError> {
-    let mut command = whole();
-    command.build();
-    let Some(name) = words.first() else {
-        return Cli::command().print_long_help().map_err(CommandError::Help);
-    };
-    match name
-        .to_str()
-        .and_then(|name| command.find_subcommand_mut(name))
-    {
-        Some(command) => command.print_long_help().map_err(CommandError::Help),
-        None => Err(SubcommandError::Unknown {
-            name: name.to_string_lossy().into_owned(),
-        }
-        .into()),
-    }
+/// Prints a text that may have names from outside.
+pub(crate) fn print(text: &str) -> io::Result<()> {
+    io::stdout().lock().write_all(for_stdout(text).as_bytes())
 }
 
-/// Prints a text that may have names from outside.
-fn print(text: &str) -> io::Result<()> {
-    io::stdout().lock().write_all(for_stdout(text).as_bytes())
+/// Writes a file that must not exist yet.
+fn create(path: &Path, text: &str) -> Result<(), CommandError> {
+    let mut file = File::create_new(path).map_err(|error| match error.kind() {
+        io::ErrorKind::AlreadyExists => CommandError::Exists(path.to_owned()),
+        _ => CommandError::Create(path.to_owned(), error),
+    })?;
+    file.write_all(text.as_bytes()).map_err(|error| {
+        // Half a file would keep the next attempt from writing it.
+        let _ = fs::remove_file(path);
+        CommandError::Create(path.to_owned(), error)
+    })
 }
 
 /// Reads the values of a command line that clap has accepted.
@@ -307,21 +325,6 @@ fn showing_only(command: Command, ids: &[&str]) -> Command {
     })
 }
 
-/// All subcommands.
-pub(crate) const SUBCOMMANDS: [&str; 12] = [
-    "why",
-    "runs",
-    "history",
-    "bisect",
-    "diff",
-    "peers",
-    "verify",
-    "worker",
-    "shell",
-    "completions",
-    "man",
-    "help",
-];
 /// The first word that makes the next one a subcommand, whatever suites there are.
 const OPTION: &str = "--subcommand";
 
@@ -391,14 +394,19 @@ pub(crate) fn find(
 
 /// Returns the directory of the suite with this name in the tree that the command line is about, if there is one.
 fn suite(name: &str, words: &[OsString], here: &Path) -> Option<PathBuf> {
+    let suites_of = |root: PathBuf| root.join(default_test_root(&root));
     let suites = match (value("--test-root", words), value("--root", words)) {
         (Some(suites), _) => here.join(suites),
-        (None, Some(root)) => here.join(root).join("test"),
+        (None, Some(root)) => suites_of(here.join(root)),
         // Most trees have no such directory. Looking for it costs less than looking for the root.
         (None, None) => {
-            let has_directory = |dir: &Path| dir.join("test").join(name).is_dir();
+            let has_directory = |dir: &Path| {
+                ["test", "tests"]
+                    .iter()
+                    .any(|suites| dir.join(suites).join(name).is_dir())
+            };
             here.ancestors().find(|dir| has_directory(dir))?;
-            find_root(here)?.join("test")
+            suites_of(find_root(here)?)
         }
     };
     has_suite(&suites, name).then(|| suites.join(name))
@@ -425,41 +433,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_brief_help_fits_a_screen_and_names_options_that_exist() {
-        assert!(BRIEF.lines().count() <= 22, "{}", BRIEF.lines().count());
-        assert!(BRIEF.lines().all(|line| line.len() <= 80));
-        let command = Cli::command();
-        let long: Vec<&str> = command
-            .get_arguments()
-            .filter_map(|arg| arg.get_long())
-            .collect();
-        let words = BRIEF.split(|letter: char| letter.is_whitespace() || letter == ',');
-        for option in words
-            .filter_map(|word| word.strip_prefix("--"))
-            .filter(|option| *option != "help")
-        {
-            assert!(long.contains(&option), "{option}");
-        }
-    }
-
-    #[test]
     fn documents_can_be_made_of_all_commands() {
         whole().debug_assert();
-        for shell in [
-            clap_complete::Shell::Bash,
-            clap_complete::Shell::Zsh,
-            clap_complete::Shell::Fish,
-        ] {
-            let script = String::from_utf8(manual::completions(whole(), shell)).unwrap();
-            assert!(
-                script.contains("rerun-failed") && script.contains("slowest"),
-                "{shell}"
-            );
-        }
         let dir = tempfile::tempdir().unwrap();
-        manual::write_pages(whole(), dir.path()).unwrap();
+        manual::write_pages(whole(), &help::manual_sections(), dir.path()).unwrap();
         let page = fs::read_to_string(dir.path().join("runner.1")).unwrap();
-        assert!(page.contains("rerun\\-failed"), "{page}");
+        for part in ["rerun\\-failed", ".SH EXAMPLES", ".SH FILES"] {
+            assert!(page.contains(part), "{page}");
+        }
         assert!(dir.path().join("runner-history.1").exists());
     }
 

@@ -13,8 +13,8 @@ use toml::{Table, Value};
 
 use crate::options::{Class, ConfigError, Declares, all, parse, paths};
 use crate::runner::config;
-use crate::runner::config::settings::Settings;
-use crate::runner::tree::owner;
+use crate::runner::config::settings::{ALIASES, Settings};
+use crate::runner::tree::locate::owner;
 
 /// The maximum size of the file in bytes.
 const MAX_BYTES: u64 = 1 << 20;
@@ -71,10 +71,20 @@ impl ConfigFile {
             path: path.clone(),
             detail: detail.into(),
         })?;
-        let profiles = match settings.remove("profile") {
+        let mut profiles = match settings.remove("profile") {
             Some(Value::Table(profiles)) => profiles,
             _ => Table::new(),
         };
+        let of_profiles = profiles
+            .iter_mut()
+            .filter_map(|(_, profile)| profile.as_table_mut());
+        for layer in of_profiles.chain([&mut settings]) {
+            for (alias, key) in ALIASES {
+                if let Some(value) = layer.remove(alias) {
+                    layer.insert(key.into(), value);
+                }
+            }
+        }
         let private = is_private(&found) && !path.is_symlink();
         Ok(Some(Self {
             path,
@@ -282,7 +292,7 @@ mod tests {
     #[test]
     fn paths_stay_below_the_root_however_they_are_written() {
         let report =
-            |path| admitted("junitout", path, false, true).map(|layer| layer["junitout"].clone());
+            |path| admitted("junit", path, false, true).map(|layer| layer["junit"].clone());
         for path in ["out/r", "./out//r", "/no/tree/out/r"] {
             assert_eq!(report(path), Some("/no/tree/out/r".into()), "{path}");
         }

@@ -12,9 +12,10 @@ use executors::{CacheMode, RemoteUrl};
 use file::{ConfigFile, RefusedSetting, TreeRights, notable};
 use flotilla_messages::with_bytes_shown;
 use flotilla_os::ReadRoot;
+use flotilla_suites::{SETTINGS_FILE, TreeFeatures};
 use serde::Deserialize;
 use serde::de::Error as _;
-use settings::{Filter, Settings};
+use settings::{ALIASES, Filter, Settings};
 use toml::{Table, Value};
 
 use crate::options::{ConfigError, Declares, Entries, Section, environment, hint_for, lay};
@@ -26,8 +27,6 @@ use crate::runner::error::AppError;
 /// The value of `--shell` for the built-in shell.
 pub const BUILTIN: &str = "builtin";
 
-/// The file's name, in the root of the tree or in the user's configuration directory.
-const NAME: &str = "runner.toml";
 /// The file has no sections; in the environment's names it counts as one: `FLOTILLA_RUNNER__JOBS`.
 const SECTION: &str = "runner";
 /// The settings as a section.
@@ -82,23 +81,11 @@ struct Sections {
 }
 
 /// Returns the settings of a command line, which are taken out of `cli`: merged with the environment and `runner.toml`,
-/// and with all that its other options imply.
+/// and with all that its other options imply. Passes what the user should know to `tell`.
 ///
 /// # Errors
 /// A layer is invalid, or `--valgrind` is not possible.
-pub fn resolve(cli: &mut Cli, root: &Path) -> Result<Settings, AppError> {
-    resolve_telling(cli, root, &|text| notice!("runner: {text}"))
-}
-
-/// Does what [`resolve`] does, and passes what the user should know to `tell`.
-///
-/// # Errors
-/// As for [`resolve`].
-pub fn resolve_telling(
-    cli: &mut Cli,
-    root: &Path,
-    tell: &dyn Fn(String),
-) -> Result<Settings, AppError> {
+pub fn resolve(cli: &mut Cli, root: &Path, tell: &dyn Fn(String)) -> Result<Settings, AppError> {
     let config = load(Sources {
         root,
         root_given: cli.root.is_some(),
@@ -110,6 +97,13 @@ pub fn resolve_telling(
         options: std::mem::take(&mut cli.settings),
     })?;
     cli.asks_for_sandbox = config.asks_for_sandbox;
+    if let Some(other) = unused_file(cli, root) {
+        tell(format!(
+            "{} is not used, since the root is {}",
+            other.display(),
+            root.display()
+        ));
+    }
     if !config.from_tree.is_empty() {
         tell(format!(
             "the tree's runner.toml sets {}",
@@ -121,6 +115,7 @@ pub fn resolve_telling(
     }
 
     let mut settings = config.settings;
+    find_named(&mut settings, root)?;
     apply_variant_shorthands(cli, &mut settings);
     node::complete(&mut settings, root);
     for warning in cli.executors.apply(&mut settings) {
@@ -129,6 +124,11 @@ pub fn resolve_telling(
     apply_modes(cli, &mut settings);
     settings.command_prefix = cli.special.command_prefix(root, settings.command_prefix)?;
     Ok(settings)
+}
+
+/// Prints a notice about the settings.
+pub fn tell(text: String) {
+    notice!("runner: {text}");
 }
 
 /// Applies the options of V8's runners that stand for a choice of variants.
@@ -149,9 +149,12 @@ fn apply_variant_shorthands(cli: &Cli, settings: &mut Settings) {
 
 /// Applies what `--stress`, `--until-fail`, `--baseline`, `--watch` and similar options imply.
 fn apply_modes(cli: &Cli, settings: &mut Settings) {
-    if cli.special.is_stress() {
-        // Failures are counted, so none ends the run.
-        settings.exit_after_n_failures.get_or_insert(0);
+    if cli.control.fail_fast {
+        settings.max_fail = Some(1);
+    }
+    if cli.special.is_stress() || cli.special.update || settings.write_expectations.is_some() {
+        // Failures are counted or recorded, so none ends the run.
+        settings.max_fail.get_or_insert(0);
     }
     if cli.special.repeats(None).is_several() || cli.control.until_fail {
         // These tests are meant to run again, whatever an action cache knows.
@@ -162,8 +165,8 @@ fn apply_modes(cli: &Cli, settings: &mut Settings) {
         settings.confirm_failures = Some(Confirm::All);
     }
     if cli.control.no_report_files {
-        settings.json_test_results = None;
-        settings.junitout = None;
+        settings.json_report = None;
+        settings.junit = None;
         settings.logfile = None;
         settings.write_expectations = None;
     }
@@ -202,7 +205,9 @@ pub fn load(mut sources: Sources<'_>) -> Result<RunnerConfig, ConfigError> {
     let (variables, warnings) = environment(
         SECTIONS,
         foreign,
-        std::mem::take(&mut sources.variables),
+        std::mem::take(&mut sources.variables)
+            .into_iter()
+            .map(without_alias),
         check,
     )
     .map_err(without_values)?;
@@ -221,10 +226,7 @@ pub fn load(mut sources: Sources<'_>) -> Result<RunnerConfig, ConfigError> {
         };
         above.push(layer_of(&from_here(runner)?, given)?);
     }
-    above.push(layer_of(
-        &from_here(std::mem::take(&mut sources.options))?,
-        is_given,
-    )?);
+    above.push(layer_of(&from_here(sources.options.clone())?, is_given)?);
     let sandbox = above
         .iter()
         .rev()
@@ -251,6 +253,66 @@ pub fn load(mut sources: Sources<'_>) -> Result<RunnerConfig, ConfigError> {
         from_tree,
         asks_for_sandbox: asks_for_sandbox == Some(true),
     })
+}
+
+/// Returns the `runner.toml` in the current directory, if `--root` keeps it from being read.
+fn unused_file(cli: &Cli, root: &Path) -> Option<PathBuf> {
+    cli.root.as_ref().filter(|_| !cli.no_config)?;
+    let here = Path::new(".")
+        .canonicalize()
+        .ok()
+        .filter(|here| here != root)?;
+    Some(here.join(SETTINGS_FILE)).filter(|file| file.exists())
+}
+
+/// Returns a variable under our name of its setting.
+fn without_alias((name, value): (OsString, OsString)) -> (OsString, OsString) {
+    let variable = |key: &str| {
+        format!(
+            "{VARIABLE_PREFIX}__{}",
+            key.to_ascii_uppercase().replace('-', "_")
+        )
+    };
+    let own = ALIASES.iter().find(|(alias, _)| name == *variable(alias));
+    (own.map_or(name, |(_, key)| variable(key).into()), value)
+}
+
+/// Returns the checkout of test262 that the `runner.toml` of a tree names, if the file is the user's and valid.
+pub fn test262_of(root: &Path) -> Option<PathBuf> {
+    let file = ConfigFile::read(&root.into(), root.join(SETTINGS_FILE), Some("")).ok()??;
+    root.join(file.settings.get("test262")?.as_str()?)
+        .canonicalize()
+        .ok()
+}
+
+/// Finds the programs and files that a `runner.toml` names. Those of the command line are absolute already.
+fn find_named(settings: &mut Settings, root: &Path) -> Result<(), ConfigError> {
+    settings.test262 = settings
+        .test262
+        .take()
+        .map(|dir| root.join(expanded(&dir).unwrap_or(dir)));
+    if let Some(name) = settings.shell.as_deref().filter(|name| *name != BUILTIN)
+        && let Some(path) = in_path(name, root)
+    {
+        settings.shell = Some(text("shell", path)?);
+    }
+    settings.host = settings
+        .host
+        .take()
+        .map(|host| host_in(root, host))
+        .transpose()?;
+    Ok(())
+}
+
+/// Returns the name of a kind of host as it is, and that of a file in `dir` as its path.
+fn host_in(dir: &Path, host: String) -> Result<String, ConfigError> {
+    let is_kind = flotilla_suites::Host::is_kind(&host) || flotilla_suites::Runtime::is_kind(&host);
+    let file = dir.join(&host);
+    if !is_kind && file.is_file() {
+        text("host", std::path::absolute(&file).unwrap_or(file))
+    } else {
+        Ok(host)
+    }
 }
 
 /// Returns the options of the command line, with the environment if that is valid.
@@ -281,8 +343,11 @@ fn file_layers(
     profile: Option<&str>,
     sandbox: Option<bool>,
 ) -> Result<Vec<FileLayer>, ConfigError> {
-    let user = sources.user_directory.as_ref().map(|dir| dir.join(NAME));
-    let user = user
+    let user = sources
+        .user_directory
+        .as_ref()
+        .map(|dir| dir.join(SETTINGS_FILE));
+    let mut user = user
         .map(|path| ConfigFile::read(&ReadRoot::default(), path, Some("--no-config ignores it")))
         .transpose()?
         .flatten();
@@ -293,7 +358,7 @@ fn file_layers(
     };
     // If the sandbox is known to be on, the tree's file is read without following links out of the tree.
     let is_untrusted = sources.untrusted || sandbox.unwrap_or_else(|| asks(&user));
-    let path = sources.root.join(NAME);
+    let path = sources.root.join(SETTINGS_FILE);
     let root = if is_untrusted {
         ReadRoot::confined(sources.root, [])
     } else {
@@ -304,6 +369,25 @@ fn file_layers(
         source,
     })?;
     let tree = ConfigFile::read(&root, path, (!sources.root_given).then_some(way_out))?;
+    // The user's checkout of test262 must not join every tree.
+    let names_suites = |file: &ConfigFile| {
+        ["gtest", "test-root"]
+            .iter()
+            .any(|key| file.settings.contains_key(*key))
+    };
+    if let Some(user) = user
+        .as_mut()
+        .filter(|user| user.settings.contains_key("test262"))
+    {
+        let Settings {
+            gtest, test_root, ..
+        } = &sources.options;
+        let has_suites = TreeFeatures::at(sources.root).guide.is_some()
+            || tree.as_ref().is_some_and(names_suites);
+        if has_suites || !gtest.is_empty() || test_root.is_some() {
+            user.settings.remove("test262");
+        }
+    }
     // The tests of an earlier run in the sandbox may have written the file, with any mode.
     let untrusted = is_untrusted || sandbox.unwrap_or_else(|| asks(&tree));
     let mut layers = Vec::new();
@@ -421,24 +505,22 @@ fn from_here(mut settings: Settings) -> Result<Settings, ConfigError> {
     let absolute = |path: PathBuf| std::path::absolute(&path).unwrap_or(path);
     settings.test_root = settings.test_root.map(absolute);
     settings.expectations = settings.expectations.into_iter().map(absolute).collect();
+    settings.skip_list = settings.skip_list.into_iter().map(absolute).collect();
+    settings.gtest = settings.gtest.into_iter().map(absolute).collect();
+    settings.test262 = settings
+        .test262
+        .map(|dir| absolute(expanded(&dir).unwrap_or(dir)));
     settings.shell_dir = settings.shell_dir.map(absolute);
     settings.temp_dir = settings.temp_dir.map(absolute);
-    // Either a file, or the name of a kind of host.
-    let host = settings.host.map(|host| {
-        let is_kind =
-            flotilla_suites::Host::is_kind(&host) || flotilla_suites::Runtime::is_kind(&host);
-        if !is_kind && Path::new(&host).is_file() {
-            text("host", absolute(host.into()))
-        } else {
-            Ok(host)
-        }
-    });
-    settings.host = host.transpose()?;
+    settings.host = settings
+        .host
+        .map(|host| host_in(Path::new("."), host))
+        .transpose()?;
     let shell = settings.shell.map(|shell| match shell.as_str() {
         BUILTIN => Ok(shell),
         _ => text(
             "shell",
-            in_path(&shell).unwrap_or_else(|| absolute(shell.into())),
+            in_path(&shell, Path::new(".")).unwrap_or_else(|| absolute(shell.into())),
         ),
     });
     settings.shell = shell.transpose()?;
@@ -455,9 +537,9 @@ fn text(option: &'static str, path: PathBuf) -> Result<String, ConfigError> {
         })
 }
 
-/// Finds a bare program name (`--shell qjs`) in PATH, unless a file in the current directory has that name.
-fn in_path(name: &str) -> Option<PathBuf> {
-    if name.contains('/') || Path::new(name).exists() {
+/// Finds a bare program name (`--shell qjs`) in PATH, unless a file in `dir` has that name.
+fn in_path(name: &str, dir: &Path) -> Option<PathBuf> {
+    if name.contains('/') || dir.join(name).exists() {
         return None;
     }
     which::which(name).ok()
@@ -566,10 +648,10 @@ mod tests {
     ) -> Result<RunnerConfig, String> {
         let root = tempfile::tempdir().unwrap();
         if !file.is_empty() {
-            std::fs::write(root.path().join(NAME), file).unwrap();
+            std::fs::write(root.path().join(SETTINGS_FILE), file).unwrap();
             // Private, so that it may hold every key.
             rustix::fs::chmod(
-                root.path().join(NAME),
+                root.path().join(SETTINGS_FILE),
                 rustix::fs::Mode::from_raw_mode(0o600),
             )
             .unwrap();
@@ -761,7 +843,7 @@ mod tests {
         };
         let root = tempfile::tempdir().unwrap();
         // With a file there is a layer below, so that the path goes through one.
-        std::fs::write(root.path().join(NAME), "jobs = 1\n").unwrap();
+        std::fs::write(root.path().join(SETTINGS_FILE), "jobs = 1\n").unwrap();
         let sources = Sources {
             root: root.path(),
             root_given: true,

@@ -13,7 +13,7 @@ use crate::runner::cli::modes::{ChangingInputs, Flaky};
 use crate::runner::config::executors::{LaunchTable, RemoteTable};
 
 options! {
-    /// The options that `runner.toml` may hold, by the same names; `jobs` is -j.
+    /// The options that `runner.toml` may hold, by the same names.
     #[derive(Clone, Debug, Default, PartialEq, Args, Deserialize, Serialize)]
     #[cfg_attr(test, derive(schemars::JsonSchema))]
     #[serde(rename_all = "kebab-case", deny_unknown_fields, default, expecting = "a table")]
@@ -34,18 +34,29 @@ options! {
         [program] #[arg(short, long, value_name = "MODE", help_heading = heading::TREE)]
         pub mode: Option<String>,
 
-        /// Directory that contains the suites [default: test in the root].
+        /// Directory that contains the suites [default: test or tests in the root].
         [program] #[arg(long, value_name = "DIR", help_heading = heading::TREE)]
         #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
         pub test_root: Option<PathBuf>,
+
+        /// Checkout of test262 whose tests are the suite test262. A project's runner.toml can only name one inside the
+        /// project; that of your own counts for projects without other suites.
+        [path] #[arg(long, value_name = "DIR", help_heading = heading::TREE)]
+        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
+        pub test262: Option<PathBuf>,
+
+        /// GoogleTest binary whose tests are a suite, named after the file. Can be repeated.
+        [program, append] #[arg(long, value_name = "PATH", help_heading = heading::TREE)]
+        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Vec<PathBuf>"))]
+        pub gtest: Vec<PathBuf>,
 
         /// JavaScript engine to test: builtin, or the name or path of a shell [default: the tree's own, else
         /// builtin].
         [program] #[arg(long, value_name = "builtin|PATH", help_heading = heading::TREE)]
         pub shell: Option<String>,
 
-        /// For test262 and Node.js: the kind of shell, as in conf/hosts, or a host file [default: by the shell's
-        /// name].
+        /// For test262 and Node.js: the kind of shell (see runner host list), or a host file [default: by the shell's
+        /// name, else by a probe].
         [program] #[arg(long, value_name = "KIND|FILE", help_heading = heading::TREE)]
         pub host: Option<String>,
 
@@ -92,6 +103,12 @@ options! {
         #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Vec<PathBuf>"))]
         pub expectations: Vec<PathBuf>,
 
+        /// Skip the paths and features in this file: a plain list, or the list of QuickJS, JavaScriptCore, Boa or Hermes. Can
+        /// be repeated.
+        [program, append] #[arg(long, value_name = "FILE", help_heading = heading::SELECTION)]
+        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Vec<PathBuf>"))]
+        pub skip_list: Vec<PathBuf>,
+
         /// Time limit for each command that lists tests, in seconds [default: 60].
         [harmless]
         #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=1_000_000), help_heading = heading::SELECTION)]
@@ -117,7 +134,7 @@ options! {
         pub timeout: Option<u32>,
 
         /// Number of tests to run in parallel; 0 means one per processor [default: 0].
-        [harmless] #[arg(short = 'j', value_name = "N", help_heading = "Execution")]
+        [harmless] #[arg(short, long, value_name = "N", help_heading = "Execution")]
         pub jobs: Option<usize>,
 
         /// Number of tests marked HEAVY to run in parallel [default: 1].
@@ -125,8 +142,9 @@ options! {
         pub max_heavy_tests: Option<NonZeroUsize>,
 
         /// Stop the run after N unexpected outcomes; 0 means never [default: 100; never for test262 and Node.js].
-        [harmless] #[arg(long, value_name = "N", help_heading = "Execution")]
-        pub exit_after_n_failures: Option<u64>,
+        [harmless] #[arg(long, visible_alias = "exit-after-n-failures", value_name = "N", help_heading = "Execution")]
+        #[serde(alias = "exit-after-n-failures")]
+        pub max_fail: Option<u64>,
 
         /// Which tests start first: likely failures, the longest, or those that are listed first. With --list, print
         /// them in this order [default: likely].
@@ -153,8 +171,9 @@ options! {
         pub stacks: Option<u32>,
 
         /// Rerun tests with unexpected outcomes up to N times. Tests that then pass are flaky [default: 0].
-        [harmless] #[arg(long, value_name = "N", help_heading = heading::REPEATS)]
-        pub rerun_failures_count: Option<u32>,
+        [harmless] #[arg(long, visible_alias = "rerun-failures-count", value_name = "N", help_heading = heading::REPEATS)]
+        #[serde(alias = "rerun-failures-count")]
+        pub retries: Option<u32>,
 
         /// Rerun nothing if more than N tests fail [default: 100].
         [harmless] #[arg(long, value_name = "N", help_heading = heading::REPEATS)]
@@ -286,14 +305,14 @@ options! {
         [harmless] #[arg(long, help_heading = heading::OUTPUT)]
         pub time: bool,
 
-        /// Number of slowest tests in --time and --json-test-results [default: 100].
+        /// Number of slowest tests in --time and --json-report [default: 100].
         [harmless] #[arg(long, value_name = "N", help_heading = heading::REPORTS)]
         pub slow_tests_cutoff: Option<usize>,
 
         /// Write results to this file as JSON, in V8's format.
-        [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
-        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
-        pub json_test_results: Option<PathBuf>,
+        [path] #[arg(long, visible_alias = "json-test-results", value_name = "FILE", help_heading = heading::REPORTS)]
+        #[serde(alias = "json-test-results", with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
+        pub json_report: Option<PathBuf>,
 
         /// Write a list of the tests that did not pass to this file, for --expectations.
         [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
@@ -301,11 +320,11 @@ options! {
         pub write_expectations: Option<PathBuf>,
 
         /// Write a JUnit XML report to this file.
-        [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
-        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
-        pub junitout: Option<PathBuf>,
+        [path] #[arg(long, visible_alias = "junitout", value_name = "FILE", help_heading = heading::REPORTS)]
+        #[serde(alias = "junitout", with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
+        pub junit: Option<PathBuf>,
 
-        /// Name of the test suite in the JUnit report [default: v8tests].
+        /// Name of the test suite in the JUnit report [default: that of your project's directory, else v8tests].
         [harmless] #[arg(long, value_name = "NAME", help_heading = heading::REPORTS)]
         pub junittestsuite: Option<String>,
 
@@ -377,6 +396,14 @@ options! {
         pub profiles: Profiles,
     }
 }
+
+/// V8's names of settings, each with ours. A layer is renamed before anything looks at its keys.
+pub const ALIASES: [(&str, &str); 4] = [
+    ("exit-after-n-failures", "max-fail"),
+    ("rerun-failures-count", "retries"),
+    ("json-test-results", "json-report"),
+    ("junitout", "junit"),
+];
 
 /// The profiles of a file: settings that count only if `--profile` names them.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]

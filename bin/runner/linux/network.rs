@@ -107,7 +107,7 @@ enum PeersError {
     WritesExpected,
     #[error("no home directory found")]
     NoHome,
-    #[error("no identity in {}: create one with `peerd setup`", .0.display())]
+    #[error("no identity in {}: create one with `peerd start`", .0.display())]
     NoIdentity(PathBuf),
     #[error(transparent)]
     Home(#[from] HomeError),

@@ -42,9 +42,7 @@ pub fn check_options(cli: &Cli, settings: &Settings) -> Result<(), BaselineError
     if cli.control.baseline.is_some() && settings.local_jobs == Some(0) {
         return Err(BaselineError::Conflict("--local-jobs=0"));
     }
-    if cli.control.baseline_ok
-        && (settings.write_expectations.is_some() || cli.special.regenerate_expected_files)
-    {
+    if cli.control.baseline_ok && (settings.write_expectations.is_some() || cli.special.update) {
         return Err(BaselineError::Writes);
     }
     Ok(())

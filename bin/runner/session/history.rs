@@ -431,6 +431,7 @@ mod tests {
             mode: "release".into(),
             has_product: true,
             detected: vec!["asan".into()],
+            has_only_custom_suites: false,
             variants: vec!["default".into()],
             engine: engine.into(),
             main_engine: engine.into(),

@@ -23,8 +23,8 @@ use std::sync::Arc;
 use flotilla_messages::{CaseId, Cases, Entry, ExitCode, StopReason};
 use flotilla_os::interrupts::InterruptWatch;
 use flotilla_os::{THREAD_LIMIT, is_about_thread_limit};
-use flotilla_report::Console;
 use flotilla_report::record::RecordStore;
+use flotilla_report::{Console, name_part};
 use flotilla_suites::expectations::may_be_plain_list;
 use flotilla_suites::{
     Description, FilterFacts, OpenError, Options, OwnRunnerError, Products, TestFilter,
@@ -39,9 +39,9 @@ use unstarted::Unstarted;
 use watch::WatchedFiles;
 
 use crate::runner::cli::selection::{self, PrintedNames};
-use crate::runner::cli::{Cli, node};
+use crate::runner::cli::{Cli, SUBCOMMANDS, node};
 use crate::runner::commands::{self, verify};
-use crate::runner::config::settings::{self, ListFormat, OnMissing, Order, Settings};
+use crate::runner::config::settings::{self, ListFormat, Order, Settings};
 use crate::runner::config::{self};
 use crate::runner::error::AppError;
 use crate::runner::linux::{self, Request};
@@ -74,7 +74,7 @@ pub fn main(mut cli: Cli) -> ExitCode {
         list = cli.add_listed_tests()?;
         execute(&cli, settings, &root, &unstarted)
     });
-    match result.map_err(|error| error.explained(shell.as_deref())) {
+    match result.map_err(|error| error.explained(shell.as_deref(), &cli.tests)) {
         Ok(code) => code,
         // The reader of a list has closed the pipe (`runner --list | head`): not an error.
         Err(AppError::List(error)) if error.kind() == io::ErrorKind::BrokenPipe => {
@@ -109,13 +109,14 @@ fn fail(error: &AppError) -> ExitCode {
 
 /// Finds the tree and its settings. This comes before any other check, so that `unstarted` learns where the reports go.
 fn configure(cli: &mut Cli, unstarted: &mut Unstarted) -> Result<(TreeRoot, Settings), AppError> {
-    let root = tree::locate(cli.root.as_deref(), cli.settings.test_root.is_some())?;
+    let root = tree::locate::locate(cli)?;
     unstarted.enter(&root);
     let notes = cli.node.notes(&cli.settings, &root);
     cli.has_order = cli.settings.order.is_some();
     let has_two_orders = (cli.settings.no_sorting || cli.has_order) && cli.shuffle.is_some();
-    let settings = config::resolve(cli, &root)?;
+    let settings = config::resolve(cli, &root, &config::tell)?;
     let root = tree::tree_root(&root, cli, &settings)?;
+
     unstarted.configure(&settings, &root);
     if has_two_orders {
         return Err(AppError::TwoOrders);
@@ -141,9 +142,7 @@ fn execute(
     if cli.verifies {
         check_verifiable(cli)?;
     }
-    if left_out::are_for_any_suite(&cli.tests) {
-        settings.missing.get_or_insert(OnMissing::Skip);
-    }
+
     if let Some(shard) = tree::shard_of_environment()? {
         let (index, count) = shard.id_and_count();
         if count > 1 {
@@ -234,7 +233,7 @@ fn purpose(
     baseline::check_options(cli, settings)?;
     node::prepare_temp_dir(settings, root)?;
     if cli.control.until_fail {
-        settings.exit_after_n_failures.get_or_insert(1);
+        settings.max_fail.get_or_insert(1);
     }
     let interrupted = unstarted.clone();
     let signals = InterruptWatch::start(move |reason| interrupted.interrupted(reason))
@@ -492,7 +491,14 @@ impl Session<'_> {
         let lacking = left_out::lacking_data(tree, self.root, &self.settings);
         all_match(tree, names, &lacking, round.is_first())?;
         if round.is_first() {
-            left_out::needs_data(&lacking, self.cli.lists())?;
+            left_out::needs_data(
+                &lacking,
+                self.cli.lists(),
+                left_out::are_for_any_suite(tree, &self.cli.tests),
+            )?;
+            if let Some(word) = tree.name_part().filter(|_| self.cli.lists()) {
+                notice!("runner: {}", name_part(word));
+            }
             left_out::skipped_by_name(tree);
         }
         Ok(())
@@ -553,7 +559,7 @@ fn all_match(
     // In a tree that is one suite, such a word is taken for a test.
     if let Some(one) = unmatched
         .iter()
-        .find(|one| commands::SUBCOMMANDS.contains(&one.selector.as_str()) && tree.is_one_suite())
+        .find(|one| SUBCOMMANDS.contains(&one.selector.as_str()) && tree.is_one_suite())
     {
         return Err(AppError::LateSubcommand(one.selector.clone()));
     }
@@ -678,7 +684,7 @@ fn check_verifiable(cli: &Cli) -> Result<(), AppError> {
 
 /// Fails if the tests cannot run, or cannot give a report that was asked for.
 fn check_runnable(cli: &Cli, tree: &Products) -> Result<(), AppError> {
-    if cli.test262.conformance.is_some() && tree.scoring().is_none() {
+    if !cli.test262.conformance.is_empty() && tree.scoring().is_none() {
         return Err(AppError::NoConformance);
     }
     Ok(tree.check_engines()?)

@@ -11,13 +11,13 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use flotilla_messages::{CaseId, Cases};
+use flotilla_messages::{CaseId, Cases, Labels};
 use flotilla_os::stdio::{names_stream, take_stdout};
 use flotilla_report::record::{
     Encoder, LogEnd, LogWriter, RecordStore, RunFacts, RunInfo, RunReader, Secrets, text_of,
 };
 use flotilla_report::{FailedFiles, ReportError, ReportFiles};
-use flotilla_suites::{Labels, Products, has_suite};
+use flotilla_suites::{Products, has_suite};
 
 use crate::runner::cli::modes::Control;
 use crate::runner::config::settings::Settings;

@@ -15,7 +15,7 @@ use flotilla_report::{
     Repeats, ReportError, ReportFile, ReportFiles, Reported, Rerun, Schedule, Scorer, ShownOutput,
     Stream, SystemMemory, Tap, Times, Verbose, WithoutOutput,
 };
-use flotilla_suites::{Products, Repeats as Repeating, proposed};
+use flotilla_suites::{Products, Repeats as Repeating, SETTINGS_FILE, proposed};
 
 use crate::runner::cli::modes::{Control, Special};
 use crate::runner::config::settings::{Progress, Settings, ShowOutput};
@@ -130,9 +130,41 @@ impl Reporters<'_> {
         }
     }
 
-    /// Adds the scores, which also go to the file of `--conformance`.
-    pub fn add_conformance(&mut self, scorer: Scorer, file: Option<ReportFile>) {
-        self.add(Conformance::new(self.console(), file, scorer));
+    /// Adds the scores, which also go to the files of `--conformance`.
+    ///
+    /// # Errors
+    /// A file cannot be written.
+    pub fn add_conformance(
+        &mut self,
+        scorer: Scorer,
+        paths: &[PathBuf],
+    ) -> Result<(), ReportError> {
+        let files: Vec<ReportFile> = paths
+            .iter()
+            .map(|path| self.files.file(path))
+            .collect::<Result<_, _>>()?;
+        // As in `discard_old`, but only now it is known that there will be scores.
+        files.iter().for_each(ReportFile::discard_old);
+        self.add(Conformance::new(
+            self.console(),
+            files,
+            scorer,
+            Arc::clone(&self.cases),
+            self.context,
+        ));
+        Ok(())
+    }
+
+    /// Takes the file of `--write-expectations`.
+    ///
+    /// # Errors
+    /// The file cannot be written, or may be a test.
+    pub fn list_file(&mut self, path: &Path, old: &OldList) -> Result<ReportFile, ReportError> {
+        if old.is_list() {
+            self.files.list(path)
+        } else {
+            self.files.file(path)
+        }
     }
 
     /// Adds the reporter for GitHub Actions, if the run is part of a job there or has `-p actions`.
@@ -180,7 +212,7 @@ impl Reporters<'_> {
         } = *self;
         let cases = Arc::clone(&self.cases);
         let mut results = Vec::new();
-        if let Some(path) = &settings.json_test_results {
+        if let Some(path) = &settings.json_report {
             let cutoff = settings.slow_tests_cutoff.unwrap_or(CUTOFF);
             let json = |file| Json::new(file, context.clone(), Arc::clone(&cases), cutoff);
             results.push(self.files.file(path).map(|file| self.add(json(file))));
@@ -206,8 +238,12 @@ impl Reporters<'_> {
                     .map(|log| self.add(Tap::to_file(log))),
             );
         }
-        if let Some(path) = &settings.junitout {
-            let name = settings.junittestsuite.as_deref().unwrap_or("v8tests");
+        if let Some(path) = &settings.junit {
+            let name = settings
+                .junittestsuite
+                .as_deref()
+                .or(context.project.as_deref())
+                .unwrap_or("v8tests");
             let junit = |file| Junit::new(file, name, context.clone(), cases);
             results.push(self.files.file(path).map(|file| self.add(junit(file))));
         }
@@ -229,15 +265,14 @@ impl Reporters<'_> {
             ),
             None => OldList::replaced(path, self.context),
         };
+        let is_overridden = index.is_some_and(|index| index + 1 < self.settings.expectations.len());
         let searched = Arc::clone(tree);
         let find = Box::new(move |tests: &_| searched.listed_tests(index, tests));
-        let file = self.files.file(path)?;
-        self.add(Expectations::new(
-            file,
-            old,
-            find,
-            Arc::<Products>::clone(tree),
-        ));
+        let file = self.list_file(path, &old)?;
+        self.add(
+            Expectations::new(file, old, find, Arc::<Products>::clone(tree))
+                .overridden(is_overridden),
+        );
         Ok(())
     }
 
@@ -247,7 +282,7 @@ impl Reporters<'_> {
     /// # Errors
     /// A log cannot be written.
     pub fn add_logs(&mut self, by_default: bool) -> Result<(), ReportError> {
-        let results = self.settings.json_test_results.as_deref();
+        let results = self.settings.json_report.as_deref();
         let beside = |name| {
             if by_default {
                 log_beside(results?, name)
@@ -293,10 +328,11 @@ fn log_beside(results: &Path, name: &str) -> Option<PathBuf> {
     (!is_special).then_some(log)
 }
 
-/// The features that are only proposed, in the checkout of test262 at `root`.
-pub fn proposed_features(root: &ReadRoot) -> Vec<String> {
+/// The features that are only proposed, in the checkout of test262.
+pub fn proposed_features(root: &ReadRoot, settings: &Settings) -> Vec<String> {
     // Without this file, all unknown features count as newer ones.
-    let features = root.text("features.txt").unwrap_or_default();
+    let checkout = settings.test262.clone().unwrap_or_default();
+    let features = root.text(checkout.join("features.txt")).unwrap_or_default();
     proposed(&features)
 }
 
@@ -347,16 +383,30 @@ pub fn shown(settings: &Settings, repeats: Repeating) -> (ShownOutput, Reported)
     )
 }
 
+/// Returns the files for the reports of a run, none of which may be one that its settings name.
+pub fn report_files(root: &ReadRoot, settings: &Settings) -> ReportFiles {
+    let programs = settings
+        .shell
+        .iter()
+        .chain(&settings.host)
+        .map(PathBuf::from);
+    let lists = [&settings.expectations, &settings.skip_list]
+        .into_iter()
+        .flatten()
+        .cloned();
+    ReportFiles::for_tree(root).keeping(programs.chain(lists).chain([SETTINGS_FILE.into()]))
+}
+
 /// Removes the results of an earlier run: if this one is killed, they would pass for its own. A file that cannot be used
 /// stays, and the run says why when it opens its reports.
 pub fn discard_old(settings: &Settings, control: &Control, root: &ReadRoot) {
-    let mut files = ReportFiles::for_tree(root);
+    let mut files = report_files(root, settings);
     reserve_list(settings, &mut files);
     let results = [
-        &settings.json_test_results,
+        &settings.json_report,
         &control.flakiness_results,
         &settings.logfile,
-        &settings.junitout,
+        &settings.junit,
         &control.html,
     ];
     for path in results.into_iter().flatten().filter(|path| path.is_file()) {
@@ -426,7 +476,7 @@ mod tests {
 
     fn logs(results: &Path, by_default: bool) -> usize {
         let settings = Settings {
-            json_test_results: Some(results.to_owned()),
+            json_report: Some(results.to_owned()),
             ..Settings::default()
         };
         let mut reporters = Reporters {

@@ -15,8 +15,8 @@ use flotilla_os::interrupts::InterruptWatch;
 use flotilla_os::machine::allow_open_files;
 use flotilla_report::record::{Encoder, LogWriter, RunInfo};
 use flotilla_report::{
-    Console, Context, FailedFiles, Keep, PassOn, Regenerate, ReportError, ReportFile, ReportFiles,
-    Rerun, Scorer, random_order,
+    Console, Context, FailedFiles, Keep, PassOn, Regenerate, ReportError, ReportFiles, Rerun,
+    Scorer, random_order,
 };
 use flotilla_scheduler::changes::WatchOptions;
 use flotilla_scheduler::{ConfirmFailures, Reruns};
@@ -96,7 +96,7 @@ impl Run<'_> {
         let program = &std::env::current_exe().map_err(AppError::Program)?;
         let context = context(&self, program);
         let slots = local_slots(settings)?;
-        let writes_expected = cli.special.regenerate_expected_files;
+        let writes_expected = cli.special.update;
 
         // Where the tests run.
         let request = Request {
@@ -134,7 +134,7 @@ impl Run<'_> {
         }
 
         // Who hears of them. The log comes after the reporters that write the files of failed tests, which it names.
-        let mut files = ReportFiles::for_tree(root);
+        let mut files = reporters::report_files(root, settings);
         let mut reporters = self.reporters(&context, &mut files)?;
         let store = if settings.no_record {
             None
@@ -206,7 +206,7 @@ impl Run<'_> {
             root,
             ..
         } = *self;
-        let writes_expected = cli.special.regenerate_expected_files;
+        let writes_expected = cli.special.update;
         let mut all = Reporters {
             settings,
             control: &cli.control,
@@ -231,10 +231,8 @@ impl Run<'_> {
                 all.files,
             ));
         }
-        if let Some(scorer) = scorer(tree, root) {
-            let path = cli.test262.conformance.as_ref();
-            let file = path.map(|path| all.files.file(path)).transpose()?;
-            all.add_conformance(scorer, file.inspect(ReportFile::discard_old));
+        if let Some(scorer) = scorer(tree, root, settings) {
+            all.add_conformance(scorer, &cli.test262.conformance)?;
         }
         all.add(LeftOut {
             tree: Arc::clone(tree),
@@ -296,13 +294,13 @@ fn begin_round(run: &Run<'_>) -> RunHeader {
 }
 
 /// Returns what counts passed tests by their labels, if they have any.
-fn scorer(tree: &Arc<Products>, root: &ReadRoot) -> Option<Scorer> {
+fn scorer(tree: &Arc<Products>, root: &ReadRoot, settings: &Settings) -> Option<Scorer> {
     let scoring = tree.scoring()?;
     let tree = Arc::clone(tree);
     let lookup = Box::new(move |id| tree.labels(id));
     Some(match scoring {
         Scoring::ByModule => Scorer::by_module(lookup),
-        Scoring::ByFeature => Scorer::new(lookup, reporters::proposed_features(root)),
+        Scoring::ByFeature => Scorer::new(lookup, reporters::proposed_features(root, settings)),
     })
 }
 
@@ -319,7 +317,7 @@ fn encoder(run: &Run<'_>, context: &Context, jobs: usize) -> Encoder {
         jobs,
         rerun: run.rerun().map(Into::into),
         proposed_features: (tree.scoring() == Some(Scoring::ByFeature))
-            .then(|| reporters::proposed_features(root)),
+            .then(|| reporters::proposed_features(root, settings)),
         by_module: tree.scoring() == Some(Scoring::ByModule),
         ..context.recorded_in(recording::invocation(root))
     };
@@ -364,9 +362,9 @@ fn options(
             cap => cap.unwrap_or(ExecSettings::DEFAULT_OUTPUT_CAP),
         },
         // The expected file of a test that should fail may be out of date.
-        keep_passing_output: context.shows.passed || special.regenerate_expected_files,
-        memory: settings.json_test_results.is_some(),
-        writes_expected: special.regenerate_expected_files,
+        keep_passing_output: context.shows.passed || special.update,
+        memory: settings.json_report.is_some(),
+        writes_expected: special.update,
         max_heavy: max_heavy.try_into().unwrap_or(u16::MAX),
         trials: tree.trials(),
         stacks: settings.stacks.unwrap_or(DEFAULT_STACKS),
@@ -390,16 +388,14 @@ fn options(
         exec,
         isolates_serial: jobs > 0 && node::isolates_serial(settings, program),
         temp_dir: settings.temp_dir.clone(),
-        exit_after_failures: NonZeroU64::new(
-            settings.exit_after_n_failures.unwrap_or(max_failures),
-        ),
+        exit_after_failures: NonZeroU64::new(settings.max_fail.unwrap_or(max_failures)),
         confirm_failures: match settings.confirm_failures {
             None | Some(Confirm::Auto) => ConfirmFailures::Auto,
             Some(Confirm::All) => ConfirmFailures::All,
             Some(Confirm::Off) => ConfirmFailures::Off,
         },
         reruns: Reruns {
-            count: settings.rerun_failures_count,
+            count: settings.retries,
             max_tests: settings.rerun_failures_max.unwrap_or(MAX_RERUN),
             never_alone: control.until_fail || tree.repeats().is_several(),
         },
@@ -413,7 +409,7 @@ fn options(
         } else {
             !tree.follows(Conventions::TOTAL_TIMEOUT_PASSES)
         },
-        omissions: left_out::omissions(tree, settings),
+        omissions: left_out::omissions(tree, settings, &cli.tests),
         total_timeout: run.round.deadline.left(),
         unsorted: run.keeps_order(),
         history: run.history.as_ref().map(History::known),
@@ -470,11 +466,16 @@ fn context(run: &Run<'_>, program: &Path) -> Context {
     } = run;
     let (shows, reported) = reporters::shown(settings, tree.repeats());
     // People read this command, so it has the short form where that works: `shell` may be the name of a suite.
-    let shell = if has_suite(&root.join("test"), "shell") {
+    let shell = if has_suite(&left_out::test_root(root, settings), "shell") {
         "--subcommand=shell"
     } else {
         "shell"
     };
+    let is_project = settings.test262.is_some()
+        || tree
+            .descriptions()
+            .iter()
+            .all(|one| one.has_only_custom_suites);
     Context {
         root: ReadRoot::clone(root),
         builtin: vec![program.into(), shell.into()],
@@ -491,6 +492,7 @@ fn context(run: &Run<'_>, program: &Path) -> Context {
         selection: run.selection.clone(),
         shard: run.options.shard.map_or((0, 1), Shard::id_and_count),
         framework: run.options.framework.as_str(),
+        project: is_project.then(|| root.file_name().unwrap_or_default().display().to_string()),
     }
 }
 
@@ -501,6 +503,9 @@ fn again(program: &Path, root: &Path, settings: &Settings) -> Vec<OsString> {
         if let Some(value) = value {
             words.extend([option.into(), value.into()]);
         }
+    }
+    if let Some(checkout) = &settings.test262 {
+        words.extend(["--test262".into(), checkout.into()]);
     }
     words.extend(
         settings
@@ -623,6 +628,7 @@ pub fn header(products: &Products, asked: Asked) -> RunHeader {
             .collect(),
         rounds: rounds(products.repeats()),
         shuffle: products.shuffle(),
+        name_part: products.name_part().map(String::from),
         forecast: asked.forecast.then(|| forecast(products)),
         unused_rules: if asked.unused {
             products.unused_rules()

@@ -13,7 +13,7 @@ use flotilla_messages::{
 };
 use flotilla_os::ReadRoot;
 use flotilla_report::record::{Encoder, LogWriter, RecordStore, RunFacts};
-use flotilla_report::{Console, Context, ReportError, ReportFiles, Scorer, Tap};
+use flotilla_report::{Console, Context, ReportError, Scorer, Tap};
 use flotilla_suites::Repeats;
 
 use crate::runner::cli::Cli;
@@ -32,7 +32,7 @@ pub struct Unstarted {
     settings: Settings,
     control: Control,
     builds: Builds,
-    conformance: Option<PathBuf>,
+    conformance: Vec<PathBuf>,
     root: ReadRoot,
     logs: EventLogs,
     begun: Instant,
@@ -92,7 +92,7 @@ impl Unstarted {
             AppError::Run(RunError::Broken(_)) => {}
             // The file was never meant to be replaced by such a report.
             AppError::NoConformance => Self {
-                conformance: None,
+                conformance: Vec::new(),
                 ..self.clone()
             }
             .could_not_start(error),
@@ -160,7 +160,7 @@ impl Unstarted {
             ..Context::default()
         };
 
-        let mut files = ReportFiles::for_tree(&self.root);
+        let mut files = reporters::report_files(&self.root, &self.settings);
         reporters::reserve_list(&self.settings, &mut files);
         let mut all = Reporters {
             settings: &self.settings,
@@ -172,13 +172,9 @@ impl Unstarted {
         };
         // One file that cannot be written is no reason to leave the others as they are.
         let mut errors = all.add_files();
-        if let Some(path) = &self.conformance {
-            match all.files.file(path) {
-                Ok(file) => {
-                    all.add_conformance(Scorer::new(Box::new(|_| None), Vec::new()), Some(file));
-                }
-                Err(error) => errors.push(error),
-            }
+        if !self.conformance.is_empty() {
+            let scorer = Scorer::new(Box::new(|_| None), Vec::new());
+            errors.extend(all.add_conformance(scorer, &self.conformance).err());
         }
         let all_opened = errors.is_empty();
         let tell = |error: &ReportError| {

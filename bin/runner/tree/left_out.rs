@@ -10,7 +10,7 @@ use flotilla_messages::{Event, EventKind, ExitCode, Omission, Reporter, SkippedT
 use flotilla_os::ReadRoot;
 use flotilla_report::Console;
 use flotilla_report::format::{clause, counted};
-use flotilla_suites::{Products, Unmatched};
+use flotilla_suites::{Products, TreeFeatures, Unmatched, default_test_root};
 
 use crate::runner::config::settings::{OnMissing, Settings};
 use crate::runner::error::AppError;
@@ -28,7 +28,11 @@ pub fn report_missing_data(root: &ReadRoot, settings: &Settings) {
 
 /// Returns the directory of suites.
 pub fn test_root(root: &Path, settings: &Settings) -> PathBuf {
-    root.join(settings.test_root.as_deref().unwrap_or(Path::new("test")))
+    match (&settings.test_root, &settings.test262) {
+        (Some(dir), _) => root.join(dir),
+        (None, Some(checkout)) if TreeFeatures::at(root).guide.is_none() => checkout.join("test"),
+        (None, _) => root.join(default_test_root(root)),
+    }
 }
 
 /// The data that the selected suites lack.
@@ -38,11 +42,16 @@ pub fn lacking_data(tree: &Products, root: &ReadRoot, settings: &Settings) -> Ve
     })
 }
 
-/// Warns of suites that lack data: they have fewer tests, or none.
+/// Warns of suites that lack data: they have fewer tests, or none. If the selectors are for any suite, one line names them.
 ///
 /// # Errors
 /// [`AppError::NoData`] if test262 would run without its data. V8's runner exits with 5 in this case, too.
-pub fn needs_data(lacking: &[Lacking], lists: bool) -> Result<(), AppError> {
+pub fn needs_data(lacking: &[Lacking], lists: bool, is_for_any: bool) -> Result<(), AppError> {
+    if is_for_any && !lacking.is_empty() {
+        let suites = Vec::from_iter(lacking.iter().map(|data| data.suite)).join(", ");
+        notice!("runner: not searched, because their data is missing (--download-data): {suites}");
+        return Ok(());
+    }
     for data in lacking {
         if data.suite == flotilla_suites::TEST262 && !lists {
             return Err(AppError::NoData(data.line.clone()));
@@ -52,14 +61,14 @@ pub fn needs_data(lacking: &[Lacking], lists: bool) -> Result<(), AppError> {
     Ok(())
 }
 
-/// Returns whether all selectors are patterns for tests of any suite, such as `*array*`. They find the tests that there
+/// Returns whether all selectors are for tests of any suite, such as `*array*` or a part of names. They find the tests that there
 /// are: suites whose programs are not built were not requested.
-pub fn are_for_any_suite(selectors: &[OsString]) -> bool {
+pub fn are_for_any_suite(tree: &Products, selectors: &[OsString]) -> bool {
     let is_for_any = |text: &OsString| {
         let suite = text.as_encoded_bytes().split(|byte| *byte == b'/').next();
         suite.is_some_and(|suite| suite.contains(&b'*'))
     };
-    !selectors.is_empty() && selectors.iter().all(is_for_any)
+    tree.name_part().is_some() || !selectors.is_empty() && selectors.iter().all(is_for_any)
 }
 
 /// Prints the tree's warnings, and the programs that are not built. If the selectors are for any suite, one line names the
@@ -72,7 +81,7 @@ pub fn before_run(tree: &Products, selectors: &[OsString]) {
         notice!("runner: {reason}");
     }
     let missing = &tree.gaps().missing;
-    if are_for_any_suite(selectors) && !missing.is_empty() {
+    if are_for_any_suite(tree, selectors) && !missing.is_empty() {
         let suites: BTreeSet<&str> = missing
             .iter()
             .map(|missing| missing.suite.as_str())
@@ -111,13 +120,18 @@ pub const REFUSED: ExitCode = ExitCode::Broken;
 
 /// Returns what keeps a run from passing whatever its tests do: refused suites and, unless the settings allow them,
 /// programs that are not built and suites that are not supported.
-pub fn omissions(tree: &Products, settings: &Settings) -> Vec<Omission> {
+pub fn omissions(tree: &Products, settings: &Settings, selectors: &[OsString]) -> Vec<Omission> {
     let refused = |reason: &String| Omission {
         reason: reason.clone(),
         exit_code: REFUSED,
     };
     let mut omissions = Vec::from_iter(tree.gaps().refused.iter().map(refused));
-    if settings.missing == Some(OnMissing::Skip) {
+    if settings
+        .missing
+        .map_or(are_for_any_suite(tree, selectors), |missing| {
+            missing == OnMissing::Skip
+        })
+    {
         return omissions;
     }
     let unbuilt: BTreeSet<String> = tree

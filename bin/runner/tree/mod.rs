@@ -1,17 +1,14 @@
-//! Finds the tree, and opens it as the options ask for.
-//!
-//! A tree decides which programs run. Whoever can write to a directory above the current one, such as `/tmp`, can make it
-//! look like a root (as in git's CVE-2022-24765), so a tree that was found, not named, must be the user's own.
+//! Opens the tree as the options ask for. [`locate`] finds it.
 
 pub mod change;
 pub mod environment;
 pub mod git;
 pub mod left_out;
+pub mod locate;
 pub mod root;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,19 +19,19 @@ use flotilla_messages::{
     ListCommand, ListOutput, ListRunner, StartError, shell_words, with_bytes_shown,
 };
 use flotilla_os::ReadRoot;
-use flotilla_os::files::{BUILD_HISTORY_DIR, other_owner};
 use flotilla_os::process::Launcher;
 use flotilla_suites::{
     Description, Filter, Framework, Listings, NodeOptions, Options, Products, Repeats, Shard,
     Shell, Tree,
 };
+use locate::locate;
 use root::TreeRoot;
 
 use crate::helper_process::reaper_command;
 use crate::runner::cli::builds::{self, Choice};
-use crate::runner::cli::{Cli, node};
-use crate::runner::config::BUILTIN;
+use crate::runner::cli::{Cli, SUBCOMMANDS, node};
 use crate::runner::config::settings::{self, Order, Settings};
+use crate::runner::config::{self, BUILTIN};
 use crate::runner::error::AppError;
 use crate::runner::linux::SandboxedCommands;
 use crate::runner::session::history;
@@ -42,27 +39,11 @@ use crate::runner::session::history;
 /// The time that the tree's own runner has for `runner verify`. It lists about a thousand tests a second.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// The tree's root: as given, else found above the current directory. If the suites' directory is given
-/// (`named_suites`), the current directory does not have to look like a tree. A root that was not given must
-/// belong to the user or root.
-pub fn locate(given: Option<&Path>, named_suites: bool) -> Result<PathBuf, AppError> {
-    let path = match given {
-        Some(path) => path.to_owned(),
-        None => {
-            let here = std::env::current_dir().map_err(|source| AppError::Root {
-                path: PathBuf::from("."),
-                source,
-            })?;
-            let found = flotilla_suites::find_root(&here);
-            let found = found
-                .or(named_suites.then_some(here))
-                .ok_or(AppError::NoRoot)?;
-            check_owners(&found)?;
-            found
-        }
-    };
-    path.canonicalize()
-        .map_err(|source| AppError::Root { path, source })
+/// Finds the tree of a command line, and returns it with its settings. `tell` gets what the user should know about these.
+pub fn enter(cli: &mut Cli, tell: &dyn Fn(String)) -> Result<(TreeRoot, Settings), AppError> {
+    let root = locate(cli)?;
+    let settings = config::resolve(cli, &root, tell)?;
+    Ok((tree_root(&root, cli, &settings)?, settings))
 }
 
 /// Opens the root with the rule that the command line and the settings ask for.
@@ -84,7 +65,7 @@ pub fn needs_cold_verdicts(cli: &Cli, settings: &Settings) -> Option<&'static st
             settings.write_expectations.is_some(),
             "--write-expectations",
         ),
-        (cli.test262.conformance.is_some(), "--conformance"),
+        (!cli.test262.conformance.is_empty(), "--conformance"),
     ];
     options
         .into_iter()
@@ -101,7 +82,7 @@ pub fn options_of_run(
     root: &TreeRoot,
 ) -> Result<Options, AppError> {
     let options = options(root, settings, texts("TESTS", &cli.tests)?);
-    let by_module = cli.test262.conformance.is_some();
+    let by_module = !cli.test262.conformance.is_empty();
     Ok(Options {
         node: NodeOptions {
             skip_tests: cli.node.skip_tests(),
@@ -125,11 +106,20 @@ pub fn options_of_run(
         build_with: cli.made.variables(),
         novfp3: cli.made.novfp3,
         slow_simulator_tests: cli.made.dont_skip_slow_simulator_tests,
-        shard: shard(cli.shard_run.zip(cli.shard_count))?.or(cli.node.node_shard),
+        shard: shard(cli.shard_run.zip(cli.shard_count))?
+            .or(cli.shard)
+            .or(cli.node.node_shard),
+        may_be_part: may_be_part(cli),
         coverage_dir: cli.special.coverage_dir()?,
         exclude: texts("--exclude", &cli.choosing.exclude)?,
         ..options
     })
+}
+
+/// Whether TESTS may be a part of names. A list of tests is strict, and so is a subcommand in the wrong place.
+pub fn may_be_part(cli: &Cli) -> bool {
+    let is_subcommand = |word: &OsString| SUBCOMMANDS.iter().any(|name| word == name);
+    cli.choosing.test_list.is_none() && !cli.verifies && !cli.tests.iter().any(is_subcommand)
 }
 
 /// How commands that list tests are run: in the sandbox, or else in the environment of tests and with a reaper.
@@ -192,6 +182,9 @@ pub fn options(root: &ReadRoot, settings: &Settings, tests: Vec<String>) -> Opti
     Options {
         root: root.clone(),
         test_root: settings.test_root.clone(),
+        test262: settings.test262.clone(),
+        gtest: settings.gtest.clone(),
+        skip_lists: settings.skip_list.clone(),
         outdir: settings.outdir.clone().unwrap_or_else(|| "out".into()),
         arch: settings.arch.clone(),
         mode: settings.mode.clone(),
@@ -332,65 +325,6 @@ fn shard(options: Option<(u32, u32)>) -> Result<Option<Shard>, AppError> {
         from,
     };
     Shard::new(run, count).map(Some).ok_or_else(none)
-}
-
-/// The directories of a root in which suites, builds and their rules are looked for. The owner of the root alone says
-/// little: `/tmp` belongs to root.
-const PLACES: [&str; 6] = ["test", "out", "out.gn", "tools", "harness", "include"];
-/// The files that make a directory a suite or a build, besides `NAME.status`.
-const MARKS: [&str; 3] = ["suite.toml", "testcfg.py", "v8_build_config.json"];
-
-/// A part of a tree that belongs to neither the user nor root.
-#[derive(Debug, thiserror::Error)]
-#[error(
-    "cannot use the tree that was found: {} belongs to another user (uid {uid}); if you trust it, pass --root {}",
-    path.display(),
-    String::from_utf8_lossy(&flotilla_messages::shell_words::word(root))
-)]
-pub struct ForeignTree {
-    /// The root that was found.
-    pub root: PathBuf,
-    /// The file or directory.
-    pub path: PathBuf,
-    /// The file's owner.
-    pub uid: u32,
-}
-
-/// Checks the root, its suites and its builds.
-///
-/// # Errors
-/// [`ForeignTree`] with the first part that is another user's.
-fn check_owners(root: &Path) -> Result<(), ForeignTree> {
-    let own = |path: &Path| match owner(path) {
-        Some(uid) => Err(ForeignTree {
-            root: root.to_owned(),
-            path: path.to_owned(),
-            uid,
-        }),
-        None => Ok(()),
-    };
-    own(root)?;
-    for place in PLACES.map(|name| root.join(name)) {
-        let entries = fs::read_dir(&place).into_iter().flatten().flatten();
-        let below = entries.filter(|entry| !entry.file_type().is_ok_and(|kind| kind.is_file()));
-        // The history guards itself, and a run can do without it.
-        let below = below.filter(|entry| entry.file_name() != BUILD_HISTORY_DIR);
-        for dir in std::iter::once(place).chain(below.map(|entry| entry.path())) {
-            own(&dir)?;
-            let mut status = dir.file_name().unwrap_or_default().to_owned();
-            status.push(".status");
-            own(&dir.join(status))?;
-            MARKS.iter().try_for_each(|name| own(&dir.join(name)))?;
-        }
-    }
-    Ok(())
-}
-
-/// Returns the other user who owns a file, or the link that leads to it.
-pub fn owner(path: &Path) -> Option<u32> {
-    let found = path.symlink_metadata().ok()?;
-    let target = || found.is_symlink().then(|| path.metadata().ok()).flatten();
-    other_owner(&found).or_else(|| other_owner(&target()?))
 }
 
 /// Runs, announces or refuses commands that list tests.

@@ -36,16 +36,18 @@ impl TreeRoot {
         is_untrusted: bool,
         home: Option<PathBuf>,
     ) -> io::Result<Self> {
-        // If the root is confined, the tree's own runner.toml can set none of these.
+        // If the root is confined, the tree's own runner.toml can set none of these, except test262 below the root.
         let builds = settings
             .outdir
             .iter()
             .flat_map(|dirs| split_at_commas(dirs));
-        let others = [&settings.test_root, &settings.shell_dir]
+        let others = [&settings.test_root, &settings.shell_dir, &settings.test262]
             .into_iter()
             .flatten();
         let named = (others
             .chain(&settings.expectations)
+            .chain(&settings.skip_list)
+            .chain(&settings.gtest)
             .chain(&settings.inputs)
             .cloned())
         .chain(settings.shell.as_ref().map(PathBuf::from))

@@ -55,6 +55,8 @@ pub const LARGE_BLOB: u64 = 1 << 20;
 pub const MAX_LEASES: usize = 256;
 /// The reason in Bye if a peer that drains has sent its last result.
 pub const DRAINED: &str = "it has drained";
+/// What the user is told after the name of a peer that drains.
+pub const IS_DRAINING: &str = "is draining: it starts no more tests for now";
 /// The maximum number of entries in one [`News`](WorkMessage::News); it is sent earlier after [`NEWS_WAIT`] or
 /// [`NEWS_BYTES`].
 pub const MAX_NEWS: usize = 64;

@@ -13,6 +13,7 @@ fn messages() -> Vec<WorkMessage> {
         name: "a/b".into(),
         variant: "stress".into(),
         detail: Some("strict".into()),
+        is_only_variant: false,
     };
     let case = TestCase {
         reason_patterns: Vec::new(),

@@ -196,6 +196,7 @@ mod tests {
                 name: "built-ins/Array/length".into(),
                 variant: "stress".into(),
                 detail: Some("strict".into()),
+                is_only_variant: false,
             },
             id: "test262/built-ins/Array/length.VariantProc-stress-strict-0".into(),
             prefix: vec!["rr".into()],

@@ -242,15 +242,18 @@ impl PreparedTest for CustomPrepared {
             checks = flotilla_judge::with_google_test(checks, &context.name.name);
         }
         let expectation = self.expectation(&context);
+        let random_seed = config.command.has(Hole::Seed).then_some(values.seed);
+        let case = context.into_case(program, args, patience, Judge::Checks(checks), expectation);
         Ok(TestCase {
+            timeout: config.timeout.unwrap_or(case.timeout),
             env: self.env.clone(),
             unset_env: config.unset_env.clone(),
             expected_file,
             reason_patterns: judge.reasons.clone(),
             slow,
             setup: suite.setup.clone().map(Box::new),
-            random_seed: config.command.has(Hole::Seed).then_some(values.seed),
-            ..context.into_case(program, args, patience, Judge::Checks(checks), expectation)
+            random_seed,
+            ..case
         })
     }
 }

@@ -30,6 +30,8 @@ pub struct Config {
     pub env: BTreeMap<String, String>,
     /// Environment variables that are removed for them.
     pub unset_env: Vec<String>,
+    /// The time limit of the tests, which replaces that of the run.
+    pub timeout: Option<Duration>,
     /// The factor for the time limit of the tests; more than 0.
     pub timeout_factor: f64,
     /// The command that prepares a machine for the tests.
@@ -45,7 +47,7 @@ pub struct Config {
     /// How outputs are judged.
     pub judge: JudgeConfig,
     /// The `[[expect]]` tables.
-    pub expect: Vec<Expect>,
+    pub expect: Vec<Spanned<Expect>>,
     /// Warnings for the user, each with file and line.
     pub warnings: Vec<String>,
 }
@@ -150,7 +152,10 @@ impl Config {
     pub fn read(path: &Path, text: &str) -> Result<Self, Diagnostic> {
         let raw = toml::from_str::<SuiteToml>(text)
             .map_err(|error| toml_problem(&error).located(path, text))?;
-        let of_tests = raw.expect.iter().filter_map(Expect::setup);
+        let of_tests = raw
+            .expect
+            .iter()
+            .filter_map(|table| table.get_ref().setup());
         let commands = raw
             .command
             .iter()
@@ -255,6 +260,12 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
             "the factor must be greater than 0",
         ));
     }
+    if let (Some(_), Some(factor)) = (&raw.timeout, &raw.timeout_factor) {
+        return Err(Problem::new(
+            factor.span().start,
+            "use only one of `timeout` and `timeout-factor`",
+        ));
+    }
     if let Some(sign) = raw
         .directives
         .as_ref()
@@ -286,6 +297,7 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
             .map(|(name, value)| (name.into_inner(), value))
             .collect(),
         unset_env: raw.unset_env,
+        timeout: raw.timeout.as_ref().map(seconds).transpose()?,
         timeout_factor: raw.timeout_factor.map_or(1.0, Spanned::into_inner),
         setup: raw
             .setup

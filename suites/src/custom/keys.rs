@@ -8,7 +8,7 @@ use toml::Spanned;
 
 use crate::expectations::table::{Expect, OneOrMany};
 
-/// A suite of tests for `runner`. See docs/suites.md.
+/// A suite of tests for `runner`. `runner help suites` has examples.
 #[derive(Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
@@ -53,6 +53,10 @@ pub struct SuiteToml {
     /// Environment variables to remove.
     #[serde(default)]
     pub unset_env: Vec<String>,
+    /// Time limit of each test, in seconds. Neither factors nor --timeout change it.
+    #[serde(default)]
+    #[cfg_attr(test, schemars(with = "f64"))]
+    pub timeout: Option<Spanned<f64>>,
     /// Factor on the time limit of tests; greater than 0.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "f64"))]
@@ -81,7 +85,8 @@ pub struct SuiteToml {
     pub judge: RawJudge,
     /// Expectations and settings of single tests.
     #[serde(default)]
-    pub expect: Vec<Expect>,
+    #[cfg_attr(test, schemars(with = "Vec<Expect>"))]
+    pub expect: Vec<Spanned<Expect>>,
 }
 
 /// How the tests of a suite are found.

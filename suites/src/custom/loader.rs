@@ -9,6 +9,7 @@ use flotilla_messages::case::normalize;
 use flotilla_messages::{Arg, Program, SetupCommand, with_bytes_shown};
 use flotilla_os::ReadRoot;
 
+use super::binary::BinarySuite;
 use super::config::{Config, CustomKind, SUITE_HOLES, parse_command};
 use super::find;
 use super::find::stem;
@@ -27,7 +28,62 @@ use crate::syntax::python::Problem;
 #[derive(Debug)]
 pub struct CustomLoader {
     /// The facts that all tests of the run share.
-    pub run: Arc<RunFacts>,
+    run: Arc<RunFacts>,
+    /// The suites of `--gtest`.
+    binaries: Vec<BinarySuite>,
+}
+
+impl CustomLoader {
+    /// Creates the loader of a run.
+    ///
+    /// # Errors
+    /// A binary has the name of another one or, in a run of all tests, of another suite, which it would hide.
+    pub fn new(run: Arc<RunFacts>) -> Result<Self, OpenError> {
+        let mut binaries: Vec<BinarySuite> = Vec::new();
+        for path in &run.options.gtest {
+            let binary = BinarySuite::new(normalize(&run.root().join(path)));
+            if binaries.contains(&binary) {
+                continue;
+            }
+            let hides_suite =
+                run.options.tests.is_empty() && has_file(&run.test_root.join(&binary.name));
+            if hides_suite || binaries.iter().any(|other| other.name == binary.name) {
+                return Err(OpenError::Option {
+                    option: "--gtest",
+                    value: path.display().to_string(),
+                    reason: format!("another suite is called {} too", binary.name),
+                });
+            }
+            binaries.push(binary);
+        }
+        Ok(Self { run, binaries })
+    }
+
+    fn binary(&self, name: &str) -> Option<&BinarySuite> {
+        self.binaries.iter().find(|binary| binary.name == name)
+    }
+}
+
+/// Returns whether a file is among the tests of the custom suite in `dir`, if that is one. Neither path has links.
+pub fn has_test_file(dir: &Path, file: &Path) -> bool {
+    let Ok((
+        Config {
+            kind: CustomKind::Files {
+                include, exclude, ..
+            },
+            dir: tests,
+            ..
+        },
+        _,
+    )) = config(&ReadRoot::default(), dir)
+    else {
+        return false;
+    };
+    let inside = file
+        .strip_prefix(normalize(&dir.join(tests)))
+        .ok()
+        .and_then(Path::to_str);
+    inside.is_some_and(|inside| include.is_match(inside) && !exclude.is_match(inside))
 }
 
 /// Returns the files below `tests` that are called `name` with or without an extension, relative to `tests`.
@@ -44,8 +100,15 @@ fn files_called(tests: &ReadRoot, name: &str) -> impl Iterator<Item = String> {
 }
 
 impl Loader for CustomLoader {
-    fn recognizes(&self, dir: &Path, _: &str) -> bool {
-        has_file(dir)
+    fn recognizes(&self, dir: &Path, name: &str) -> bool {
+        self.binary(name).is_some() || has_file(dir)
+    }
+
+    fn named_suites(&self) -> Vec<String> {
+        self.binaries
+            .iter()
+            .map(|binary| binary.name.clone())
+            .collect()
     }
 
     fn pattern(
@@ -100,13 +163,17 @@ impl Loader for CustomLoader {
         if !self.recognizes(&dir, name) {
             return Ok(None);
         }
-        let read = config(self.run.root(), &dir)?;
+        let binary = self.binary(name);
+        let read = match binary {
+            Some(binary) => binary.config(self.run.root())?,
+            None => config(self.run.root(), &dir)?,
+        };
         Ok(Some(Candidate {
             name: name.to_owned(),
-            dir,
+            dir: binary.map_or(dir, |binary| binary.dir().to_owned()),
             needs_build: read.0.needs_build(),
             also: None,
-            open: Box::new(|opening| {
+            open: Box::new(move |opening| {
                 let opening = CustomOpening {
                     name: opening.name,
                     dir: &opening.dir,
@@ -114,6 +181,7 @@ impl Loader for CustomLoader {
                     run: &self.run,
                     reading: opening.reading,
                     is_whole: opening.is_whole,
+                    has_directory: binary.is_none(),
                 };
                 opening.open(read)
             }),
@@ -153,6 +221,8 @@ pub struct CustomOpening<'a> {
     pub reading: Reading<'a>,
     /// True if all tests of the suite were requested.
     pub is_whole: bool,
+    /// False for a binary that is a suite by itself: its directory is that of a build.
+    pub has_directory: bool,
 }
 
 impl CustomOpening<'_> {
@@ -224,7 +294,7 @@ impl CustomOpening<'_> {
             root: self.root.clone(),
             suite: below(self.dir.path()),
             dir: below(test_dir.path()),
-            build: self.run.program_dir().as_deref().map(below),
+            build: self.run.build_of_suites().as_deref().map(below),
             shell: match self.run.engine() {
                 Program::Shell(shell) => Some(shell),
                 Program::Builtin => None,
@@ -320,6 +390,7 @@ impl CustomOpening<'_> {
             setup,
             setups,
             listed,
+            has_directory: self.has_directory,
             on_predictable_build: self.run.build.is_predictable,
             dir: self.dir.clone(),
             test_dir,

@@ -5,6 +5,7 @@
 //! with `{placeholders}`. Opening the suite finds its tests, on disk or by asking a program. The
 //! case of a test fills the placeholders, also with what the [`directives`] in its source say.
 
+mod binary;
 mod case;
 pub mod config;
 pub mod directives;
@@ -15,5 +16,6 @@ mod patterns;
 mod suite;
 pub mod template;
 
+pub use binary::is_google_test;
 pub use config::{Config, CustomKind};
-pub(crate) use loader::{CustomLoader, FILE, is_suite};
+pub(crate) use loader::{CustomLoader, FILE, has_test_file, is_suite};

@@ -48,6 +48,8 @@ pub struct CustomSuite {
     pub variants: VariantChoice,
     /// True for a predictable build.
     pub on_predictable_build: bool,
+    /// False for a binary that is a suite by itself.
+    pub has_directory: bool,
 }
 
 impl CustomSuite {
@@ -148,13 +150,17 @@ impl SuiteKind for Arc<CustomSuite> {
             Ok(path) => Ok(path.to_owned()),
             Err(_) => Err(Bound::Suite(suite.to_owned())),
         };
-        let dir = below(self.dir.path())?;
-        // Tests may load V8's helpers in `mjsunit`.
-        let mut paths = vec![
-            dir.with_file_name("mjsunit"),
-            dir,
-            below(self.test_dir.path())?,
-        ];
+        let mut paths = Vec::new();
+        // Nothing says that the directory in which a binary was named is a tree. It may be the user's home.
+        if self.has_directory {
+            let dir = below(self.dir.path())?;
+            // Tests may load V8's helpers in `mjsunit`.
+            paths = vec![
+                dir.with_file_name("mjsunit"),
+                dir,
+                below(self.test_dir.path())?,
+            ];
+        }
         paths.extend_from_slice(&self.config.inputs);
         self.check_portable()?;
         let engine = |program: &Program| Engine {
@@ -178,7 +184,7 @@ impl SuiteKind for Arc<CustomSuite> {
                 .collect(),
             // If each test has its own program, tests may be native programs.
             native: self.program_of_test.is_some(),
-            rest: true,
+            rest: self.has_directory,
         })
     }
 }

@@ -7,6 +7,7 @@ use flotilla_messages::nearest::{hint, nearest};
 
 use super::file::StatusFile;
 use super::outcomes::Outcomes;
+use super::skips::SkippedFeatures;
 use super::table::TestSettings;
 use crate::syntax::glob::Glob;
 
@@ -66,6 +67,8 @@ pub struct Entry {
     pub half: Option<Half>,
     /// The full name of the test whose file the text is, if it is one.
     pub test: Option<String>,
+    /// The beginnings of names within the suite to which it does not apply.
+    pub except: Vec<String>,
 }
 
 impl Entry {
@@ -84,6 +87,7 @@ impl Entry {
             variant_name: None,
             half: None,
             test: None,
+            except: Vec::new(),
         }
     }
 
@@ -110,6 +114,11 @@ impl Entry {
             }
             _ => true,
         }
+    }
+
+    /// True if the test is among its exceptions.
+    fn excepts(&self, test: Subject<'_>) -> bool {
+        self.except.iter().any(|start| test.name.starts_with(start))
     }
 
     /// True if the entry applies to a variant and mode of a test. With `None`, before variants are known, only general
@@ -162,6 +171,10 @@ pub struct EntryFile {
     pub literal: bool,
     /// The file's entries, in the file's order.
     pub entries: Vec<Entry>,
+    /// True if the name of a directory needs no slash at its end.
+    pub has_bare_directories: bool,
+    /// The features of test262 whose tests it skips.
+    pub features: SkippedFeatures,
     /// The entry for tests that no other entry matches.
     pub unlisted: Option<Entry>,
     /// Warnings for the user, each with its file and line.
@@ -200,6 +213,8 @@ impl EntryFile {
             plain: false,
             literal: false,
             entries: Vec::new(),
+            has_bare_directories: false,
+            features: SkippedFeatures::default(),
             unlisted: None,
             warnings: Vec::new(),
         }
@@ -276,6 +291,9 @@ impl EntryFile {
                 continue;
             }
             index.add(i, name, self.literal);
+            if self.has_bare_directories && !name.ends_with('/') && entry.extension().is_none() {
+                index.add(i, &format!("{name}/"), self.literal);
+            }
             // People write the names of files, but test names have no extension.
             if self.naming == Naming::Across
                 && let Some(bare) = entry
@@ -521,7 +539,7 @@ impl Layer {
             self.file
                 .entries
                 .get(*i)
-                .is_some_and(|entry| entry.fits_file_of(test))
+                .is_some_and(|entry| entry.fits_file_of(test) && !entry.excepts(test))
         };
         self.index.find(test.name).filter(fits)
     }

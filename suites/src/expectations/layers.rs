@@ -94,6 +94,24 @@ impl Expectations {
         })
     }
 
+    /// Whether any layer skips tests by their features.
+    pub fn skips_features(&self) -> bool {
+        self.layers
+            .iter()
+            .any(|layer| !layer.file().features.is_empty())
+    }
+
+    /// Returns the rule that skips a test with these features, if there is one.
+    pub fn feature_rule(&self, features: &[String]) -> Option<AppliedRule<'_>> {
+        self.layers.iter().find_map(|layer| {
+            let file = layer.file();
+            let entry = features
+                .iter()
+                .find_map(|feature| file.features.entry_for(feature))?;
+            Some(AppliedRule::from_entry(entry, &file.path))
+        })
+    }
+
     /// Returns the flags for a test in one variant, or without a variant (`None`).
     pub fn flags(&self, test: Subject<'_>, variant: Option<usize>, strict: bool) -> Vec<String> {
         let mut flags = self.own.flags(test.name, variant);

@@ -6,12 +6,13 @@
 //! syntax of their own ([`lines`]).
 //!
 //! Files given with `--expectations` may have other formats too ([`table`], [`plain`], [`jsc`],
-//! [`deno`]). All of them become [`entries`], which may also have [`TestSettings`]; [`layers`] puts
+//! [`deno`], [`skips`]). All of them become [`entries`], which may also have [`TestSettings`]; [`layers`] puts
 //! them on top of a suite's own status file.
 
 use std::path::Path;
 
-use crate::syntax::python::Diagnostic;
+use crate::kit::error::OpenError;
+use crate::syntax::python::Problem;
 
 pub mod condition;
 pub mod deno;
@@ -23,6 +24,7 @@ pub mod lines;
 pub mod outcomes;
 pub mod plain;
 mod reader;
+pub mod skips;
 pub mod table;
 
 pub use condition::{Variable, Variables};
@@ -46,10 +48,27 @@ enum Form {
     Jsc,
     /// Deno's list of Node's tests.
     Deno,
+    /// QuickJS's `test262.conf`.
+    QuickJsSkips,
+    /// JavaScriptCore's `config.yaml`.
+    JscSkips,
+    /// Boa's `test262_config.toml`.
+    BoaSkips,
+    /// Hermes' `skiplist.json`.
+    HermesSkips,
 }
 
-/// Returns a file's format, by its extension or otherwise by its first significant line.
+/// Returns a file's format, by a line that only one format has, by its extension, or by its first significant line.
 fn form(path: &Path, text: &str) -> Form {
+    for line in text.lines().map(str::trim_end) {
+        match line {
+            "[features]" | "[exclude]" => return Form::QuickJsSkips,
+            "skip:" => return Form::JscSkips,
+            "[ignored]" => return Form::BoaSkips,
+            _ if line.contains("skip_list\":") => return Form::HermesSkips,
+            _ => {}
+        }
+    }
     match path.extension().and_then(|extension| extension.to_str()) {
         Some("status") => return Form::Status,
         Some("toml") => return Form::Table,
@@ -78,7 +97,16 @@ pub fn may_be_plain_list(path: &Path) -> bool {
     form(path, "") == Form::Plain
 }
 
-/// Reads an expectations file. If the file is named after a suite, as in `SUITE.status` or `SUITE.expect.toml`, it
+/// What a given file is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// `--expectations`
+    Expectations,
+    /// `--skip-list`
+    Skips,
+}
+
+/// Reads a file of expectations or skips. If the file is named after a suite, as in `SUITE.status` or `SUITE.expect.toml`, it
 /// contains names within that suite, like the suites' own files. In any other file, names begin with the suite.
 ///
 /// # Errors
@@ -88,7 +116,8 @@ pub(crate) fn read_given(
     text: &str,
     suites: &[&str],
     reading: Reading<'_>,
-) -> Result<EntryFile, Diagnostic> {
+    purpose: Purpose,
+) -> Result<EntryFile, OpenError> {
     // Some editors begin a file with a mark of its encoding.
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let name = path
@@ -102,7 +131,13 @@ pub(crate) fn read_given(
         Some(suite) => Naming::Within(suite.into()),
         None => Naming::Across,
     };
-    match form(path, text) {
+    let located = |problem: Problem| problem.located(path, text);
+    let form = form(path, text);
+    let file = match form {
+        Form::Jsc | Form::Deno | Form::Status | Form::Table if purpose == Purpose::Skips => {
+            Err(located(Problem::new(0, "this is no list of tests to skip")))
+        }
+        Form::Plain if purpose == Purpose::Skips => plain::read_skips(path, text, naming),
         Form::Status => {
             StatusFile::read(path, text, reading).map(|file| EntryFile::from_status(&file, naming))
         }
@@ -116,7 +151,22 @@ pub(crate) fn read_given(
         }),
         Form::Deno => deno::read(path, text),
         Form::Jsc => jsc::read(path, text, naming),
-    }
+        Form::QuickJsSkips => Ok(skips::quickjs(path, text)),
+        Form::JscSkips => skips::jsc(path, text).map_err(located),
+        Form::BoaSkips => skips::boa(path, text).map_err(located),
+        Form::HermesSkips => skips::hermes(path, text).map_err(located),
+    };
+    // The other forms are guesses: any file with such an extension or such a first line is taken for one.
+    let is_certain = match form {
+        Form::Plain | Form::Deno | Form::Jsc => false,
+        Form::Table => text.contains("[[expect"),
+        _ => true,
+    };
+    file.map_err(if is_certain {
+        OpenError::Syntax
+    } else {
+        OpenError::Format
+    })
 }
 
 #[cfg(test)]
@@ -155,6 +205,7 @@ mod tests {
             "[\n['brand_new', {'a': [FAIL]}],\n]",
             &["s"],
             reading,
+            Purpose::Expectations,
         )
         .unwrap();
         let [warning] = file.warnings.as_slice() else {
@@ -179,9 +230,15 @@ mod tests {
             keywords: None,
         };
         let naming = |name: &str, text: &str| {
-            read_given(Path::new(name), text, &["s", "t"], reading)
-                .unwrap()
-                .naming
+            read_given(
+                Path::new(name),
+                text,
+                &["s", "t"],
+                reading,
+                Purpose::Expectations,
+            )
+            .unwrap()
+            .naming
         };
         assert_eq!(naming("x/s.status", "[]"), Naming::Within("s".into()));
         assert_eq!(naming("x/s.expect.toml", ""), Naming::Within("s".into()));

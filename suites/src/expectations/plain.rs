@@ -18,6 +18,12 @@ use super::entries::{Entry, EntryFile, Half, Layer, Naming, Subject, TEST262_DIR
 use super::outcomes::Outcomes;
 use crate::syntax::python::{Diagnostic, Problem};
 
+/// What begins the name of a feature of test262, in place of a test: `feature:Temporal SKIP`.
+const FEATURE: &str = "feature:";
+/// The error for any other expectation about a feature.
+pub(super) const ONLY_SKIP: &str =
+    "the tests of a feature can only have the outcome SKIP, in all variants and modes";
+
 /// Words that restrict an entry to one mode of a test.
 const MODES: [(&str, Half); 3] = [
     ("strict", Half::Strict),
@@ -54,7 +60,7 @@ pub fn written(name: &str) -> Cow<'_, str> {
         // In these forms, people write the names of files.
         || name.ends_with(".js")
         || name.ends_with(".mjs")
-        || name.starts_with("test/")
+        || name.starts_with(FEATURE) || name.starts_with("test/")
         || name.starts_with("test262/test/")
         || TEST262_DIRS.iter().any(|dir| name.strip_prefix(dir).is_some_and(|rest| rest.starts_with('/')));
     if may_be_other || name.contains(is_special) {
@@ -69,6 +75,47 @@ pub fn written(name: &str) -> Cow<'_, str> {
 /// # Errors
 /// A word after a name that is not an outcome, or a line of a configuration file, with its position.
 pub fn read(path: &Path, text: &str, naming: Naming) -> Result<EntryFile, Diagnostic> {
+    read_with(path, text, naming, entry)
+}
+
+/// Reads a list of tests to skip: a test, a directory, a pattern or a feature on each line.
+///
+/// # Errors
+/// A line with more than that, with its position.
+pub fn read_skips(path: &Path, text: &str, naming: Naming) -> Result<EntryFile, Diagnostic> {
+    let skip = |line: &str, number| {
+        let Some(name) = name_in(line) else {
+            return entry(line, number);
+        };
+        let after = line.len() - line.trim_start().len() + name.len();
+        if let Some((at, _)) =
+            words(&line[after..]).find(|(_, text)| word(text) != Some(Outcomes::SKIP))
+        {
+            return Err(Problem::new(
+                after + at,
+                "expected nothing but a comment after the name of a test to skip",
+            ));
+        }
+        let named = entry(&line[..after], number)?;
+        Ok(named.map(|named| Entry {
+            outcomes: Outcomes::SKIP,
+            ..named
+        }))
+    };
+    let file = read_with(path, text, naming, skip)?;
+    Ok(EntryFile {
+        has_bare_directories: true,
+        ..file
+    })
+}
+
+/// Reads a list, each of whose lines `entry` reads.
+fn read_with(
+    path: &Path,
+    text: &str,
+    naming: Naming,
+    entry: impl Fn(&str, usize) -> Result<Option<Entry>, Problem>,
+) -> Result<EntryFile, Diagnostic> {
     // Such a file lists tests to skip as well, which would be taken for tests that must fail.
     if let Some(line) = text.split('\n').find(|line| is_configuration(line)) {
         let at = line.as_ptr() as usize - text.as_ptr() as usize;
@@ -81,7 +128,15 @@ pub fn read(path: &Path, text: &str, naming: Naming) -> Result<EntryFile, Diagno
         let entry = entry(line, number).map_err(|problem| {
             Problem::new(start + problem.at, problem.message).located(path, text)
         })?;
-        file.entries.extend(entry);
+        if let Some(entry) = entry {
+            match entry.text.strip_prefix(FEATURE) {
+                Some(_) if entry.outcomes != Outcomes::SKIP || entry.half.is_some() => {
+                    return Err(Problem::new(start, ONLY_SKIP).located(path, text));
+                }
+                Some(feature) => file.features.add(feature, entry.clone()),
+                None => file.entries.push(entry),
+            }
+        }
         start += line.len() + 1;
     }
     Ok(file)
@@ -313,6 +368,7 @@ impl ListLines {
             .enumerate()
             .filter(stays)
             .map(|(_, entry)| entry.line)
+            .chain(self.file.features.lines())
             .collect()
     }
 

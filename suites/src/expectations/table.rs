@@ -14,8 +14,9 @@ use toml::Spanned;
 use super::condition::Truth;
 use super::entries::{Entry, EntryFile, Naming};
 use super::outcomes::Outcomes;
-use super::plain::{unknown_word, word};
+use super::plain::{ONLY_SKIP, unknown_word, word};
 use super::reader::Reading;
+use super::skips::{feature_entry, line_finder};
 use crate::syntax::python::{Diagnostic, Problem, parse};
 
 /// An `[[expect]]` table. It needs one of the keys besides `tests`, `when` and `reason`, or its tests are expected to fail.
@@ -24,7 +25,12 @@ use crate::syntax::python::{Diagnostic, Problem, parse};
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Expect {
     /// The tests: names or globs, as on the command line.
-    tests: OneOrMany,
+    #[serde(default)]
+    #[cfg_attr(test, schemars(with = "OneOrMany"))]
+    tests: Option<OneOrMany>,
+    /// Features of test262, whose tests are skipped. The outcome must be SKIP.
+    #[serde(default)]
+    features: OneOrMany,
     /// The condition under which the table applies, as in status files.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "String"))]
@@ -118,7 +124,7 @@ pub fn seconds(value: &Spanned<f64>) -> Result<Duration, Problem> {
 #[serde(deny_unknown_fields)]
 struct File {
     #[serde(default)]
-    expect: Vec<Expect>,
+    expect: Vec<Spanned<Expect>>,
 }
 
 /// A string or a list of strings, each with its span in the file.
@@ -238,14 +244,17 @@ pub fn entries(
     path: &Path,
     text: &str,
     naming: Naming,
-    tables: &[Expect],
+    tables: &[Spanned<Expect>],
     reading: Reading<'_>,
     setup: ReadSetup<'_>,
 ) -> Result<EntryFile, Problem> {
-    let lines: Vec<usize> = memchr::memchr_iter(b'\n', text.as_bytes()).collect();
-    let line_of = |at: usize| lines.partition_point(|end| *end < at) + 1;
+    let line_of = line_finder(text);
     let mut file = EntryFile::new(path, naming);
-    for table in tables {
+    for spanned in tables {
+        let table = spanned.get_ref();
+        if table.tests.is_none() && table.features.texts.is_empty() {
+            return Err(Problem::new(spanned.span().start, "missing field `tests`"));
+        }
         let mut outcomes = Outcomes::default();
         for text in table.outcomes.iter().flat_map(|outcomes| &outcomes.texts) {
             let unknown = || Problem::new(text.span().start, unknown_word(text.get_ref()));
@@ -259,7 +268,21 @@ pub fn entries(
             None => Some(vec![None]),
             Some(when) => holds(text, when, reading)?,
         };
-        for (test, variant) in table.tests.texts.iter().flat_map(|test| {
+        for feature in &table.features.texts {
+            let at = feature.span().start;
+            if outcomes != Outcomes::SKIP || variants.iter().flatten().any(Option::is_some) {
+                return Err(Problem::new(at, ONLY_SKIP));
+            }
+            if variants.is_some() {
+                let entry = Entry {
+                    reason: table.reason.clone(),
+                    ..feature_entry(feature.get_ref(), line_of(at))
+                };
+                file.features.add(feature.get_ref(), entry);
+            }
+        }
+        let tests = table.tests.iter().flat_map(|tests| &tests.texts);
+        for (test, variant) in tests.flat_map(|test| {
             variants
                 .iter()
                 .flatten()
@@ -532,7 +555,7 @@ mod tests {
             ),
             (
                 "[[expect]]\ntest = 'a'\n",
-                "e.toml:2:1: unknown field `test`, expected one of `tests`, `when`",
+                "e.toml:2:1: unknown field `test`, expected one of `tests`, `features`",
             ),
             (
                 "[[expects]]\n",

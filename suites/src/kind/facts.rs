@@ -121,6 +121,23 @@ impl RunFacts {
         }
     }
 
+    /// Returns what `{build}` stands for in custom suites. Outside of V8's trees, a build needs no configuration: it is
+    /// `--outdir`, or else `out` or `build`.
+    pub fn build_of_suites(&self) -> Option<PathBuf> {
+        if let Some(dir) = self.program_dir() {
+            return Some(dir);
+        }
+        let outdir = self.root().join(&self.options.outdir);
+        let usual = self.root().join("build");
+        if self.rules.has_product {
+            None
+        } else if outdir.is_dir() {
+            Some(outdir)
+        } else {
+            (self.options.outdir == Options::default().outdir && usual.is_dir()).then_some(usual)
+        }
+    }
+
     /// Returns the build's directory relative to the root; empty without a build.
     pub fn build_place(&self) -> String {
         let dir = self.build.dir.as_deref().unwrap_or(Path::new(""));

@@ -24,7 +24,7 @@ mod suite;
 
 pub use facts::{Build, Conventions, DEFAULT, Lists, Mode, RunFacts, TreeRules, Variant, Variants};
 pub use suite::{
-    Bound, CaseContext, EMPTY, Engine, FileError, Labels, Needs, OwnFlags, PreparedTest, Scoring,
+    Bound, CaseContext, EMPTY, Engine, FileError, Needs, OwnFlags, PreparedTest, Scoring,
     SkippedByHost, Source, Strictness, SuiteKind, TERM_GRACE, TestError, TestFlags, TestKey,
     TestRef, VariantChoice,
 };
@@ -33,6 +33,11 @@ pub use suite::{
 pub trait Loader: fmt::Debug + Send + Sync {
     /// Returns whether the directory `dir`, whose suite is called `name`, is a suite of this kind.
     fn recognizes(&self, dir: &Path, name: &str) -> bool;
+
+    /// Returns the suites that options name. They need no directory among the others.
+    fn named_suites(&self) -> Vec<String> {
+        Vec::new()
+    }
 
     /// Returns the pattern for the tests that a typed path in such a suite's directory selects, or `None` if it selects
     /// none.
@@ -106,12 +111,9 @@ pub trait TreeKind: Loader {
     }
 }
 
-/// Returns whether `is_suite` holds for any entry of `root/test`. It gets the entry's path and name.
-pub fn any_suite(root: &Path, is_suite: impl Fn(&Path, &str) -> bool) -> bool {
-    let mut entries = fs::read_dir(root.join("test"))
-        .into_iter()
-        .flatten()
-        .flatten();
+/// Returns whether `is_suite` holds for any entry of the directory `suites`. It gets the entry's path and name.
+pub fn any_suite(suites: &Path, is_suite: impl Fn(&Path, &str) -> bool) -> bool {
+    let mut entries = fs::read_dir(suites).into_iter().flatten().flatten();
     entries.any(|entry| is_suite(&entry.path(), &entry.file_name().to_string_lossy()))
 }
 

@@ -6,7 +6,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use flotilla_messages::{Arg, Expectation, Judge, Program, TestCase, TestName, Trial};
+use flotilla_messages::{Arg, Expectation, Judge, Labels, Program, TestCase, TestName, Trial};
 
 use super::RunFacts;
 use crate::expectations::Outcomes;
@@ -172,6 +172,11 @@ pub trait PreparedTest: fmt::Debug + Send + Sync {
         OwnFlags::default()
     }
 
+    /// Returns the features of test262 that the test needs.
+    fn features(&self) -> &[String] {
+        &[]
+    }
+
     /// Returns the test's labels.
     fn labels(&self, _name: &str) -> Option<Labels> {
         None
@@ -295,21 +300,6 @@ impl VariantChoice {
         fast: false,
         also: None,
     };
-}
-
-/// Labels of a test, for summaries.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Labels {
-    /// The first two directories of its path, such as `built-ins/Array`; see [`area`](crate::area).
-    pub area: String,
-    /// The features that it names, as listed in `features.txt`.
-    pub features: Vec<String>,
-    /// The test's id in the specification, such as `sec-array.from`.
-    pub esid: Option<String>,
-    /// The test's id in the fifth edition (2009), for tests of that age.
-    pub es5id: Option<String>,
-    /// The test's id in the sixth edition (2015).
-    pub es6id: Option<String>,
 }
 
 /// How the [`Labels`] of a suite's tests are summed up into a score of conformance.

@@ -10,6 +10,11 @@ use flotilla_messages::{Exit, ExitCode, ListOutput, with_bytes_shown};
 use crate::syntax::filter::FilterError;
 use crate::syntax::python::Diagnostic;
 
+/// The formats of files for `--expectations` and `--skip-list`.
+const KNOWN_FORMATS: &str = "known formats: a plain list of tests, [[expect]] tables in TOML, V8's status files, QuickJS's \
+    test262.conf and test262_errors.txt, JavaScriptCore's config.yaml and expectations.yaml, Boa's test262_config.toml, \
+    Hermes' skiplist.json, Deno's config.jsonc";
+
 /// The reason why a tree cannot be opened as requested. The messages read well after "cannot read the tests: ".
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
@@ -169,6 +174,9 @@ pub enum OpenError {
         /// The missing programs, one line each.
         missing: Vec<String>,
     },
+    /// The GoogleTest binary at this path is not built.
+    #[error("the GoogleTest binary {} does not exist; build it first", .0.display())]
+    NoBinary(PathBuf),
     /// The directory given for the build contains no build.
     #[error("there is no v8_build_config.json in {} or its subdirectory build{}", .dir.display(), builds(.found))]
     NoBuild {
@@ -205,6 +213,19 @@ pub enum OpenError {
     /// A checkout of test262 lacks its harness.
     #[error("{} looks like test262, but has no harness/assert.js: tests cannot run without the harness", .0.display())]
     NoHarness(PathBuf),
+    /// The directory that should be a checkout of test262 is not.
+    #[error("there is no checkout of test262 in {}{}; to fetch it: {command}", .dir.display(), if *.is_submodule { ", which is a submodule" } else { "" })]
+    NoCheckout {
+        /// The directory, relative to the root.
+        dir: PathBuf,
+        /// Whether `.gitmodules` has it.
+        is_submodule: bool,
+        /// The command that fetches it, for a shell in the root.
+        command: String,
+    },
+    /// A file of expectations or skips may be of a format that is not known.
+    #[error("{0}\n    {KNOWN_FORMATS}")]
+    Format(#[source] Diagnostic),
     /// The host that describes the engine's shell cannot be determined or used.
     #[error(transparent)]
     Host(#[from] HostError),
@@ -259,7 +280,12 @@ impl OpenError {
             | Self::Filter(_)
             | Self::NothingLeft { .. }
             | Self::NothingFailed
-            | Self::Host(_)
+            | Self::Host(
+                HostError::Cold(_)
+                | HostError::Unknown { .. }
+                | HostError::Read { .. }
+                | HostError::Content { .. },
+            )
             | Self::SeveralBuilds { .. }
             | Self::OptionFile { .. }
             | Self::Option { .. } => ExitCode::Usage,
@@ -274,10 +300,14 @@ impl OpenError {
             | Self::NoTables(_)
             | Self::BuildConfig { .. }
             | Self::NothingBuilt { .. }
+            | Self::NoBinary(_)
             | Self::NoBuild { .. }
             | Self::NoNode { .. }
             | Self::Refused(_)
             | Self::NoHarness(_)
+            | Self::NoCheckout { .. }
+            | Self::Format(_)
+            | Self::Host(HostError::Probe { .. })
             | Self::NoBuildOf { .. }
             | Self::Read { .. } => ExitCode::Broken,
         }
@@ -423,18 +453,16 @@ pub enum HostError {
         "cannot use --warm: the host {0} has no section [warm]; d8, node and sm have one, and the built-in shell needs none"
     )]
     Cold(String),
-    /// The shell's name does not determine a host.
-    #[error(
-        "unknown kind of shell '{shell}': set it with --host\n    kinds: {kinds}, or a host file"
-    )]
-    Shell {
-        /// The known kinds of hosts, separated by spaces.
-        kinds: String,
-        /// The shell's file name.
+    /// No host can be made for the shell.
+    #[error("cannot run test262 on {shell}: {source}")]
+    Probe {
+        /// The shell, relative to the root.
         shell: String,
+        /// What the probe has found.
+        source: ProbeError,
     },
     /// Neither a kind of host nor a file has this name.
-    #[error("unknown host '{name}'\n    kinds: {kinds}, or a host file")]
+    #[error("unknown host '{name}'\n    hosts: {kinds}, or a host file")]
     Unknown {
         /// The known kinds of hosts, separated by spaces.
         kinds: String,
@@ -457,6 +485,43 @@ pub enum HostError {
         /// The problem, with line and column where they are known.
         detail: String,
     },
+}
+
+/// Why the scripts of a probe show no way to run tests on a shell. The messages read well after "cannot run test262 on
+/// SHELL: ".
+#[derive(Debug, thiserror::Error)]
+pub enum ProbeError {
+    /// The shell crashes or hangs, as the first text says, on the script of a check.
+    #[error("it {0} on this script: {1}")]
+    Breaks(&'static str, &'static str),
+    /// The built-in shell is not probed.
+    #[error("it is no program; name one, as in --shell ./myjs")]
+    Builtin,
+    /// The scripts cannot be written.
+    #[error("cannot write the scripts that probe it: {0}")]
+    Files(#[from] io::Error),
+    /// The shell does not start.
+    #[error(transparent)]
+    Start(#[from] ListError),
+    /// The shell has not ended after this many seconds.
+    #[error("it hangs: a script that only prints some lines did not end within {0} s")]
+    Hangs(u64),
+    /// The shell has failed on a script without errors. The text is its output, on lines of its own.
+    #[error(
+        "it ended with {0} on a script that only prints some lines, with print() or else console.log(){1}"
+    )]
+    Fails(Exit, String),
+    /// The shell has ended well without running the script.
+    #[error(
+        "it ended with exit code 0, but the lines of the script are not on its standard output{0}\n    \
+         it must run the file that it gets as its argument, and not read its program from standard input"
+    )]
+    Silent(String),
+    /// The shell ends well whatever happens.
+    #[error(
+        "it exits with 0 after {0}, so that every test would pass; it must exit with another code"
+    )]
+    AlwaysSucceeds(&'static str),
 }
 
 /// The reason why the tree's own runner cannot say what it would run.

@@ -20,8 +20,13 @@ use crate::syntax::shlex;
 pub struct Options {
     /// The tree's root, an absolute path. Tests run there. All files of the tree are read through it.
     pub root: ReadRoot,
-    /// The directory of the suites (`--test-root`), relative to the root; `None` means `test`.
+    /// The directory of the suites (`--test-root`), relative to the root; `None` means `test`, or `tests` if the custom
+    /// suites are there.
     pub test_root: Option<PathBuf>,
+    /// A checkout of test262 whose tests are a suite of the tree (`--test262`), relative to the root.
+    pub test262: Option<PathBuf>,
+    /// GoogleTest binaries that are suites of the tree (`--gtest`), relative to the root.
+    pub gtest: Vec<PathBuf>,
     /// The directory of the build (`--outdir`), relative to the root. It, or its directory `build`, contains
     /// `v8_build_config.json`.
     pub outdir: PathBuf,
@@ -39,6 +44,8 @@ pub struct Options {
     /// Suites, tests, patterns, groups and paths, as typed. If empty, the tree's group `default`, or every suite if the
     /// tree has no such group.
     pub tests: Vec<String>,
+    /// Whether the only one of [`Self::tests`] may be a part of names, if it means nothing else.
+    pub may_be_part: bool,
     /// Suites, tests, patterns, groups and paths that are left out (`--exclude`), as typed.
     pub exclude: Vec<String>,
     /// Expressions that each test must match (`--filter`).
@@ -53,6 +60,8 @@ pub struct Options {
     /// Expectations files on top of those of the suites (`--expectations`), relative to the root; later files override
     /// earlier ones.
     pub expectations: Vec<PathBuf>,
+    /// Lists of tests to skip (`--skip-list`), relative to the root. They override all expectations.
+    pub skip_lists: Vec<PathBuf>,
     /// The shard of the tests that this run runs; `None`: all tests.
     pub shard: Option<Shard>,
     /// The values of `--extra-flags`, each as typed. Each is split as a shell would split it.
@@ -135,6 +144,10 @@ impl Default for Options {
         Self {
             root: ReadRoot::default(),
             test_root: None,
+            test262: None,
+            gtest: Vec::new(),
+            may_be_part: false,
+            skip_lists: Vec::new(),
             outdir: "out".into(),
             arch: None,
             mode: None,

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_messages::{
-    Arg, Expectation, Judge, MarkedFlaky, NodeJudge, NodeTemplate, Outcome, ProcessSetup, Streams,
-    Supplied, TestCase,
+    Arg, Expectation, Judge, Labels, MarkedFlaky, NodeJudge, NodeTemplate, Outcome, ProcessSetup,
+    Streams, Supplied, TestCase,
 };
 
 use super::checkout::NodeCheckout;
@@ -21,7 +21,7 @@ use super::tree::TESTCFG;
 use crate::expectations::Outcomes;
 use crate::files::read_text;
 use crate::kind::{
-    CaseContext, Labels, Mode, OwnFlags, PreparedTest, SkippedByHost, TERM_GRACE, TestError,
+    CaseContext, Mode, OwnFlags, PreparedTest, SkippedByHost, TERM_GRACE, TestError,
 };
 use crate::kit::options::FlakyTests;
 use crate::kit::owned;

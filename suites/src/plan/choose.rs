@@ -13,9 +13,10 @@ use super::kinds::{Kinds, SUITE_FILE};
 use super::narrow::Exclusion;
 use super::paths::Places;
 use crate::files::select::{NameFilter, Origin, Pattern, Selector};
-use crate::kind::{Candidate, DEFAULT, RunFacts, Typed};
+use crate::kind::{Candidate, DEFAULT, Loader, RunFacts, Typed, any_suite};
 use crate::kit::error::OpenError;
 use crate::kit::options::Options;
+use crate::kit::owned;
 use crate::syntax::glob::Glob;
 
 /// The number of files and directories that are looked at in search of suites that are too deep.
@@ -35,6 +36,8 @@ pub struct Selected<'a> {
     pub exclusions: Vec<Exclusion>,
     /// Suites that groups name but that no kind recognizes.
     pub unsupported: Vec<String>,
+    /// The word that TESTS consists of, if it selects the tests whose names contain it.
+    pub name_part: Option<String>,
 }
 
 /// Where selectors are resolved: the run, the directory of suites, and the kinds of suites.
@@ -86,6 +89,7 @@ impl<'a> SelectionContext<'a> {
                 known: vec![name.to_owned()],
                 exclusions: self.exclusions(&BTreeSet::new(), &[])?,
                 unsupported: Vec::new(),
+                name_part: self.name_part(&[name.to_owned()]).map(String::from),
             });
         }
         let directories = self.directories()?;
@@ -98,6 +102,12 @@ impl<'a> SelectionContext<'a> {
         if is_all && recalled.is_empty() {
             self.check_all()?;
             ignored = self.nested_suites(&directories, &known);
+            let other = self.run.root().join("tests");
+            if self.test_root == self.run.root().join("test")
+                && any_suite(&other, |dir, _| dir.join(SUITE_FILE).exists())
+            {
+                ignored.push("the suites in tests are ignored, because test has some too; --test-root chooses".into());
+            }
         }
         for text in tests {
             ignored.extend(self.kinds.own.check_typed(text, &known)?);
@@ -137,6 +147,7 @@ impl<'a> SelectionContext<'a> {
         warnings.extend(ignored);
         let exclusions = self.exclusions(&directories, &known)?;
         Ok(Selected {
+            name_part: self.name_part(&known).map(String::from),
             selectors,
             suites,
             directories,
@@ -270,11 +281,7 @@ impl<'a> SelectionContext<'a> {
 
     fn selectors_of_whole_tree(self, name: &str) -> Vec<Selector> {
         let options = &self.run.options;
-        let mut selectors: Vec<Selector> = options
-            .tests
-            .iter()
-            .flat_map(|text| self.selectors_of_text(text, &[]))
-            .collect();
+        let mut selectors = self.typed_selectors(&[name.to_owned()]);
         if selectors.is_empty() {
             selectors.extend(
                 options
@@ -331,7 +338,7 @@ impl<'a> SelectionContext<'a> {
     ) -> Result<Vec<Candidate<'a>>, OpenError> {
         let mut suites: Vec<Candidate<'a>> = Vec::new();
         // Without a build, an engine can only be the built-in shell or a named one. Either stands in for d8 alone.
-        let only_d8 = self.run.build.dir.is_none() && self.run.options.shell_dir.is_none();
+        let only_d8 = self.run.build_of_suites().is_none();
         for selector in selectors {
             let exists = directories.contains(&selector.suite);
             let is_named = selector.origin == Origin::Named;
@@ -382,12 +389,25 @@ impl<'a> SelectionContext<'a> {
         let names = entries
             .filter(is_dir)
             .filter_map(|entry| entry.file_name().into_string().ok());
-        Ok(names.filter(|name| !name.starts_with('.')).collect())
+        let names = names.filter(|name| !name.starts_with('.'));
+        Ok(names.chain(self.named_suites()).collect())
+    }
+
+    /// Returns the suites that options name.
+    fn named_suites(self) -> Vec<String> {
+        self.kinds
+            .loaders()
+            .into_iter()
+            .flat_map(Loader::named_suites)
+            .collect()
     }
 
     /// Returns the entries of the directory of suites.
     fn entries(self) -> Result<Vec<DirEntry>, OpenError> {
         let test_root = self.test_root;
+        if !test_root.exists() && !self.named_suites().is_empty() {
+            return Ok(Vec::new());
+        }
         let cannot = |source| {
             if test_root.is_dir() {
                 OpenError::Read {
@@ -488,12 +508,51 @@ impl<'a> SelectionContext<'a> {
 
     /// Returns the selectors for what was typed, with groups resolved.
     fn typed_selectors(self, known: &[String]) -> Vec<Selector> {
+        if let Some(word) = self.name_part(known) {
+            let pattern = format!("*{}*", word.replace('[', "[[]").replace('?', "[?]"));
+            let selectors = self.selectors_of_pattern(&pattern, &self.default_suites(known));
+            let as_typed = |selector| Selector {
+                text: word.to_owned(),
+                ..selector
+            };
+            return selectors.into_iter().map(as_typed).collect();
+        }
         self.run
             .options
             .tests
             .iter()
             .flat_map(|text| self.selectors_of_text(text, known))
             .collect()
+    }
+
+    /// Returns the only one of TESTS if it means nothing by itself, so that it selects the tests whose names contain it.
+    /// A near miss of a suite or group remains an error: a run of a few tests would pass for that of the suite.
+    fn name_part(self, known: &[String]) -> Option<&'a str> {
+        let options = &self.run.options;
+        let [word] = options.tests.as_slice() else {
+            return None;
+        };
+        if !options.may_be_part || word.starts_with(['"', '/', '.']) || word.contains('*') {
+            return None;
+        }
+        let first = word.split('/').next().unwrap_or_default();
+        let places = [
+            Some(self.test_root),
+            Some(self.run.root()),
+            options.here.as_deref(),
+        ];
+        let is_path = places
+            .into_iter()
+            .flatten()
+            .any(|dir| dir.join(first).exists());
+        let groups = self.run.groups.iter().map(|(name, _)| name);
+        let names = known.iter().chain(groups).map(String::as_str);
+        let has_meaning = is_path
+            || nearest(first, names).is_some()
+            || self.kinds.own.selectors(word, known).is_some()
+            || self.places().selector(word).is_some()
+            || self.places().name_from_here(word).is_some();
+        (!has_meaning).then_some(word)
     }
 
     /// Returns the selectors for one of TESTS. They select a test if any of them matches it.
@@ -554,7 +613,7 @@ impl<'a> SelectionContext<'a> {
             return self.selectors_of_pattern(text, &self.default_suites(known));
         }
         // A name that begins with a suite's is meant to.
-        if test_root.join(&named.suite).is_dir() {
+        if test_root.join(&named.suite).is_dir() || known.contains(&named.suite) {
             return vec![named];
         }
         vec![places.name_from_here(text).unwrap_or(named)]
@@ -579,9 +638,10 @@ impl<'a> SelectionContext<'a> {
     /// Returns the error for a suite that does not exist, with the name that may have been meant.
     fn unknown_suite(self, selector: &Selector, known: Vec<String>) -> OpenError {
         // The text may be a path below a suite that does not exist: test/mjsuint/a.js.
+        let dir = format!("{}/", self.run.relative(self.test_root).display());
         let below = selector
             .text
-            .strip_prefix("test/")
+            .strip_prefix(&dir)
             .and_then(|rest| rest.split('/').next());
         let name = below
             .filter(|name| !name.is_empty())
@@ -657,6 +717,24 @@ impl Wanted {
             .map(|numbered| NameFilter::new([numbered].into_iter()))
             .collect();
         Ok(Self { selectors, filters })
+    }
+
+    /// Returns the names of a tree's suites and groups, and those of its variants and their aliases. Opens no suite.
+    ///
+    /// # Errors
+    /// Any problem with the tree, its build's configuration or the options.
+    pub fn choices(options: &Options) -> Result<(Vec<String>, Vec<String>), OpenError> {
+        let kinds = Kinds::read(options.clone())?;
+        let among = SelectionContext::new(&kinds);
+        let run = among.run;
+        let mut suites = match kinds.own.only_suite() {
+            Some(name) => vec![name.to_owned()],
+            None => among.known(&among.directories()?),
+        };
+        suites.extend(run.groups.iter().map(|(name, _)| name.clone()));
+        let mut variants = owned(&run.variants.names());
+        variants.extend(run.variants.aliases.iter().map(|(name, _)| name.clone()));
+        Ok((suites, variants))
     }
 
     /// Checks that the suites exist that `options.tests` name, without opening any.

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use flotilla_messages::Program;
 
-use super::kinds::{Kinds, has_only_custom_suites};
+use super::kinds::Kinds;
 use super::tree::Tree;
 use crate::kind::RunFacts;
 use crate::kit::error::OpenError;
@@ -37,6 +37,8 @@ pub struct Description {
     pub dialect: String,
     /// True if nothing in the tree states a version, so that the rules are assumed.
     pub assumed: bool,
+    /// True if all suites of the tree are custom ones.
+    pub has_only_custom_suites: bool,
 }
 
 impl Description {
@@ -54,14 +56,14 @@ impl Description {
         options.listings.runner = None;
         options.extra_flags.clear();
         options.command_prefix.clear();
-        Ok(Self::new(Kinds::read(options)?.run()))
+        Ok(Self::new(&Kinds::read(options)?))
     }
 
-    fn new(run: &RunFacts) -> Self {
-        let RunFacts { options, build, .. } = run;
+    fn new(kinds: &Kinds) -> Self {
+        let run = kinds.run();
+        let RunFacts { options, build, .. } = &**run;
         let engine = shown(&run.engine());
-        let needs_no_engine =
-            options.shell == Shell::FromTree && has_only_custom_suites(run.root());
+        let needs_no_engine = options.shell == Shell::FromTree && kinds.has_only_custom_suites;
         Self {
             has_product: run.rules.has_product || options.arch.is_some() || options.mode.is_some(),
             // The directory may only be where a build was looked for, and records must not create it.
@@ -79,6 +81,7 @@ impl Description {
             suites: Vec::new(),
             dialect: run.version.clone(),
             assumed: run.rules.is_assumed,
+            has_only_custom_suites: kinds.has_only_custom_suites,
         }
     }
 }
@@ -98,7 +101,7 @@ impl Tree {
                 Vec::from_iter(engines).join(", ")
             },
             suites: self.suites.iter().map(|suite| suite.name.clone()).collect(),
-            ..Description::new(&self.run)
+            ..Description::new(&self.kinds)
         }
     }
 }

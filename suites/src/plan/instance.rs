@@ -91,6 +91,8 @@ pub struct Listed {
 pub enum SkipReason {
     /// A rule says SKIP.
     Rule,
+    /// A rule skips one of its features.
+    Feature,
     /// The option `--slow-tests`.
     Slow,
     /// The option `--pass-fail-tests`.
@@ -182,6 +184,7 @@ impl<'a> Instance<'a> {
             name: test.name.into(),
             variant: self.variant_name().unwrap_or_default().into(),
             detail: detail.map(String::from),
+            is_only_variant: test.tree.omits_variants(),
         }
     }
 
@@ -283,8 +286,12 @@ impl<'a> Instance<'a> {
         let option = |name: &str, value: Filter| format!("{name}={}", value.as_str());
         let options = &test.tree.run.options;
         match reason? {
-            SkipReason::Rule => {
-                if let Some(rule) = self.rule_with(test.tree.skip_words()) {
+            reason @ (SkipReason::Rule | SkipReason::Feature) => {
+                let rule = match reason {
+                    SkipReason::Feature => test.feature_rule(),
+                    _ => self.rule_with(test.tree.skip_words()),
+                };
+                if let Some(rule) = rule {
                     skip.rule = rule.rule.into();
                     skip.condition = rule.condition.into();
                     // A test's own name may skip it, which is on no line.

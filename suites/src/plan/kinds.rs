@@ -1,5 +1,6 @@
 //! The kinds of trees and suites. Nothing else in `plan` names one.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -23,6 +24,8 @@ pub struct Kinds {
     /// The kind of the tree itself.
     pub own: Box<dyn TreeKind>,
     custom: CustomLoader,
+    /// Whether all suites of the tree are custom ones.
+    pub has_only_custom_suites: bool,
 }
 
 impl Kinds {
@@ -32,13 +35,30 @@ impl Kinds {
     /// A problem with the options, the build's configuration or the tree's tables.
     pub fn read(mut options: Options) -> Result<Self, OpenError> {
         options.root = options.root.at(normalize(&options.root));
+        options
+            .test_root
+            .get_or_insert_with(|| default_test_root(&options.root).into());
+        let test_root = options.test_root();
+        let has_own_runner = node::is_root(&options.root) || any_suite(&test_root, is_v8_suite);
+        if has_own_runner && let Some(dir) = &options.test262 {
+            return Err(OpenError::Option {
+                option: "--test262",
+                value: dir.display().to_string(),
+                reason: "the trees of V8 and Node.js take no further checkout; name it with --root"
+                    .into(),
+            });
+        }
+        let has_test262 = options.test262.is_some() || test262::is_root(&options.root);
+        let has_custom_suites =
+            !options.gtest.is_empty() || any_suite(&test_root, custom::is_suite);
+        let has_only_custom_suites = has_custom_suites && !has_own_runner && !has_test262;
         // V8 comes last: Node has files called `testcfg.py` too, and custom suites may use V8's variants and builds.
         let own: Box<dyn TreeKind> = if node::is_root(&options.root) {
             Box::new(NodeTree::read(options)?)
-        } else if test262::is_root(&options.root) {
-            Box::new(Test262Tree::read(options)?)
+        } else if has_test262 {
+            Box::new(Test262Tree::read(options, !has_custom_suites)?)
         } else {
-            Box::new(Arc::new(V8Tree::read(options)?))
+            Box::new(Arc::new(V8Tree::read(options, has_only_custom_suites)?))
         };
         let run = Arc::clone(own.facts());
         // The history is written there, and a directory may be a build although no file of it was read.
@@ -49,7 +69,8 @@ impl Kinds {
         }
         Ok(Self {
             own,
-            custom: CustomLoader { run },
+            custom: CustomLoader::new(run)?,
+            has_only_custom_suites,
         })
     }
 
@@ -72,6 +93,9 @@ impl Kinds {
     }
 }
 
+/// The file with the settings of a tree. It marks a root.
+pub const SETTINGS_FILE: &str = "runner.toml";
+
 /// What a command line must know about a tree before it is opened.
 #[derive(Clone, Copy, Debug)]
 pub struct TreeFeatures {
@@ -81,46 +105,97 @@ pub struct TreeFeatures {
     pub marks_flaky_tests: bool,
     /// Whether each test gets a temporary directory, even if no option says where.
     pub supplies_temp_dirs: bool,
+    /// Whether the tree is somebody's own project, and not a checkout of V8, Node.js or test262.
+    pub is_project: bool,
+    /// The topic of `runner help` for the suites that the tree has without any settings; `None` if it has none.
+    pub guide: Option<&'static str>,
 }
 
 impl TreeFeatures {
     /// Looks at the tree in `root`.
     pub fn at(root: &Path) -> Self {
         let is_node = node::is_root(root);
+        let test_root = root.join(default_test_root(root));
+        let native = if is_node {
+            Some("node")
+        } else if test262::is_root(root) {
+            Some("test262")
+        } else {
+            any_suite(&test_root, is_v8_suite).then_some("v8")
+        };
         Self {
             takes_node_options: is_node,
             marks_flaky_tests: is_node,
             supplies_temp_dirs: is_node,
+            is_project: native.is_none(),
+            guide: native.or_else(|| any_suite(&test_root, custom::is_suite).then_some("suites")),
         }
     }
 }
 
-/// Returns the nearest directory, from `start` upwards, that is the root of a tree with suites of any kind.
+/// Returns the nearest directory, from `start` upwards, that has a [`SETTINGS_FILE`] or suites of any kind.
 pub fn find_root(start: &Path) -> Option<PathBuf> {
-    let is_root = |dir: &&Path| has_native_suites(dir) || any_suite(dir, custom::is_suite);
+    let is_root = |dir: &&Path| {
+        dir.join(SETTINGS_FILE).symlink_metadata().is_ok() || TreeFeatures::at(dir).guide.is_some()
+    };
     start.ancestors().find(is_root).map(Path::to_path_buf)
 }
 
-/// Returns whether a directory is the root of a tree all of whose suites are described by a `suite.toml`.
-pub fn has_only_custom_suites(dir: &Path) -> bool {
-    !has_native_suites(dir) && any_suite(dir, custom::is_suite)
+/// Returns the name of a tree's directory of suites: `test`, unless that has no suite and `tests` has a custom one.
+pub fn default_test_root(root: &Path) -> &'static str {
+    if any_suite(&root.join("tests"), custom::is_suite) && !any_suite(&root.join("test"), is_suite)
+    {
+        "tests"
+    } else {
+        "test"
+    }
 }
 
-fn has_native_suites(root: &Path) -> bool {
-    node::is_root(root) || test262::is_root(root) || any_suite(root, v8::is_suite)
+/// Whether a directory is a suite by V8's rules. A custom suite may have a status file, too.
+fn is_v8_suite(dir: &Path, name: &str) -> bool {
+    v8::is_suite(dir, name) && !custom::is_suite(dir, name) && !test262::is_root(dir)
+}
+
+fn is_suite(dir: &Path, name: &str) -> bool {
+    custom::is_suite(dir, name) || node::is_suite(dir) || is_v8_suite(dir, name)
+}
+
+/// Returns the suite that an existing file belongs to, in whatever tree it lies. Nothing is opened or run to find that out.
+pub fn suite_of_file(file: &Path) -> Option<String> {
+    let file = file.canonicalize().ok().filter(|file| file.is_file())?;
+    let name_of = |path: &Path| {
+        path.file_name()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned()
+    };
+
+    file.ancestors().skip(1).find_map(|dir| {
+        let name = name_of(dir);
+        if is_suite(dir, &name) {
+            return Some(name);
+        }
+        if matches!(name.as_str(), "test" | "harness") && dir.parent().is_some_and(test262::is_root)
+        {
+            return Some(test262::SUITE.into());
+        }
+        // The tests of a custom suite may lie elsewhere in its tree.
+        let suites = fs::read_dir(dir.join(default_test_root(dir))).ok()?;
+        let mut suites = suites.flatten().map(|entry| entry.path());
+        suites
+            .find(|suite| custom::has_test_file(suite, &file))
+            .map(|suite| name_of(&suite))
+    })
 }
 
 /// Returns whether the directory `suites`, which contains a tree's suites, has one called `name`. Looks only at which
 /// files are there, so that the tree need not be one that can be opened.
 pub fn has_suite(suites: &Path, name: &str) -> bool {
-    let dir = suites.join(name);
-    custom::is_suite(&dir, name) || node::is_suite(&dir) || v8::is_suite(&dir, name)
+    is_suite(&suites.join(name), name)
 }
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
-
     use super::*;
     use crate::kit::for_tests::tree;
     use crate::plan::products::Products;
@@ -148,10 +223,10 @@ mod tests {
             let root = tree(&files);
             let root = root.path();
             let found = [
-                any_suite(root, custom::is_suite),
+                any_suite(&root.join("test"), custom::is_suite),
                 node::is_root(root),
                 test262::is_root(root),
-                any_suite(root, v8::is_suite),
+                any_suite(&root.join("test"), v8::is_suite),
             ];
             assert_eq!(found, expected, "{files:?}");
             assert_eq!(

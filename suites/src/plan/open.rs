@@ -13,8 +13,8 @@ use super::test::{Cache, Skipped};
 use super::tree::{Gaps, Suite, Tree};
 use super::unused::file_warnings;
 use crate::expectations::entries::Layer;
-use crate::expectations::read_given;
 use crate::expectations::{EntryFile, Expectations, Reading};
+use crate::expectations::{Purpose, read_given};
 use crate::files::select::{NameFilter, Origin, Pattern, Selector};
 use crate::kind::{Candidate, DEFAULT, Missing, Opening, RunFacts, Variant};
 use crate::kit::error::OpenError;
@@ -48,6 +48,7 @@ impl Tree {
             known,
             exclusions,
             unsupported,
+            name_part,
         } = among.select(&mut notes.warnings)?;
         notes.add_unsupported(unsupported, &run);
         let mut narrowing = Narrowing::new(&run, exclusions, &known)?;
@@ -102,6 +103,7 @@ impl Tree {
             product: None,
             variants,
             selected_variants: selected.len(),
+            name_part,
             selectors,
             narrowing,
             suites,
@@ -280,7 +282,7 @@ fn names(variants: &[Variant]) -> Vec<&str> {
         .collect()
 }
 
-/// Reads the files given with `--expectations`.
+/// Reads the files given with `--expectations`, and then those of `--skip-list`, which override them.
 fn expectations(
     among: SelectionContext<'_>,
     directories: &BTreeSet<String>,
@@ -289,10 +291,21 @@ fn expectations(
     let run = among.run;
     let suites: Vec<&str> = directories.iter().map(String::as_str).collect();
     let mut files = Vec::new();
-    for path in &run.options.expectations {
+    let Options {
+        expectations,
+        skip_lists,
+        ..
+    } = &run.options;
+    let expectations = expectations
+        .iter()
+        .map(|path| (path, "--expectations", Purpose::Expectations));
+    let skip_lists = skip_lists
+        .iter()
+        .map(|path| (path, "--skip-list", Purpose::Skips));
+    for (path, option, purpose) in expectations.chain(skip_lists) {
         let path = run.root().join(path);
         let unreadable = |source| OpenError::OptionFile {
-            option: "--expectations",
+            option,
             path: path.clone(),
             source,
         };
@@ -302,7 +315,24 @@ fn expectations(
             &with_bytes_shown(&bytes),
             &suites,
             reading,
+            purpose,
         )?;
+        if !file.features.is_empty() {
+            let features = run
+                .root()
+                .text(
+                    run.options
+                        .test262
+                        .clone()
+                        .unwrap_or_default()
+                        .join("features.txt"),
+                )
+                .unwrap_or_default();
+            file.warnings.extend(
+                file.features
+                    .misspelt(&file.path, &Vec::from_iter(features.split_whitespace())),
+            );
+        }
         file.in_test262 = among.kinds.own.only_suite().is_some();
         file.find_files(|path| among.test_of_file(path));
         files.push(Arc::new(file));

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use flotilla_messages::{
-    CaseId, Cases, Entry, Program, SkippedTest, TestCase, TestName, Trial, Unrunnable,
+    CaseId, Cases, Entry, Labels, Program, SkippedTest, TestCase, TestName, Trial, Unrunnable,
 };
 
 use super::description::Description;
@@ -20,7 +20,7 @@ use super::instance::{Instance, Listed};
 use super::repeats::{MAX_RUNS, Repeats, TREE_BITS, reseed, shuffled};
 use super::tree::{Gaps, Suite, Tree};
 use crate::files::select::Unmatched;
-use crate::kind::{Bound, Conventions, Labels, Scoring};
+use crate::kind::{Bound, Conventions, Scoring};
 use crate::kit::error::{EngineError, OpenError, ReadError};
 
 /// The number of listed tests after which endless repeats start no further round. Each listed test takes forty bytes
@@ -200,9 +200,7 @@ impl Products {
     /// Returns the labels of a test; `None` for tests of suites without labels, and for tests that cannot be read. Reads the
     /// test's source unless it was read recently.
     pub fn labels(&self, id: CaseId) -> Option<Labels> {
-        let test = self.instance(id)?.test;
-        test.suite.kind.scoring()?;
-        test.ask(|source| source.labels(test.name))?
+        self.instance(id)?.test.labels()
     }
 
     /// Returns the reasons why the engine's host cannot run tests, with the number of tests met so far for each.
@@ -338,6 +336,11 @@ impl Products {
             .any(|tree| tree.run.rules.conventions.contains(convention))
     }
 
+    /// Returns the word that TESTS consists of, if it selects the tests whose names contain it.
+    pub fn name_part(&self) -> Option<&str> {
+        self.first().name_part.as_deref()
+    }
+
     /// Returns whether the whole tree is one suite, in which any word of TESTS is taken for a test.
     pub fn is_one_suite(&self) -> bool {
         self.first().kinds.own.only_suite().is_some()
@@ -454,6 +457,7 @@ fn skipped_test(instance: Instance<'_>) -> Option<SkippedTest> {
         skip: instance.skip()?,
         name: name_with_product(instance),
         id: instance.stable_id(),
+        labels: instance.test.labels(),
     })
 }
 

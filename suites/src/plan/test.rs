@@ -5,11 +5,11 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use flotilla_messages::{CaseId, Entry};
+use flotilla_messages::{CaseId, Entry, Labels};
 
 use super::instance::{Instance, InstanceKey, Past, SkipReason};
 use super::tree::{Suite, Tree};
-use crate::expectations::{Outcomes, Subject};
+use crate::expectations::{AppliedRule, Outcomes, Subject};
 use crate::kind::{
     DEFAULT, PreparedTest, SkippedByHost, Source, Strictness, TestError, TestKey, TestRef,
 };
@@ -78,6 +78,12 @@ impl<'a> Test<'a> {
         }
     }
 
+    /// Returns the test's labels; `None` in a suite without labels, and if the test cannot be read.
+    pub fn labels(self) -> Option<Labels> {
+        self.suite.kind.scoring()?;
+        self.ask(|source| source.labels(self.name))?
+    }
+
     /// Returns the modes that the test runs in.
     pub fn strictness(self) -> Strictness {
         self.ask_if_source_chooses(|source| source.strictness())
@@ -100,18 +106,29 @@ impl<'a> Test<'a> {
         self.ask_if_source_chooses(|source| source.skipped().cloned())?
     }
 
-    /// Returns why the test is skipped before variants are applied, as far as that is known without its source.
-    pub fn skipped_before_variants(self) -> Option<SkipReason> {
-        if self.suite.kind.skipped_on_build().is_some() {
-            Some(SkipReason::Build)
-        } else if self.tree.run.rules.filters_before_variants {
-            self.whole().skip_reason()
-        } else {
-            None
+    /// Returns the rule that skips one of the test's features. Reads its source only if there are such rules.
+    pub fn feature_rule(self) -> Option<AppliedRule<'a>> {
+        let status = &self.suite.status;
+        if self.tree.run.options.run_skipped || !status.skips_features() {
+            return None;
         }
+        self.ask_if_source_chooses(|source| status.feature_rule(source.features()))?
     }
 
-    /// Whether none of the test's instances runs, as far as that is known without its source.
+    /// Returns why the rules, the options or the build skip the test before variants are applied.
+    pub fn skipped_before_variants(self) -> Option<SkipReason> {
+        if self.suite.kind.skipped_on_build().is_some() {
+            return Some(SkipReason::Build);
+        }
+        if self.tree.run.rules.filters_before_variants
+            && let Some(reason) = self.whole().skip_reason()
+        {
+            return Some(reason);
+        }
+        self.feature_rule().map(|_| SkipReason::Feature)
+    }
+
+    /// Whether none of the test's instances runs, whatever its host can do.
     pub fn is_left_out(self) -> bool {
         // A rule that skips a test in all variants alike skips it in each of them.
         self.tree.skip_reason(self.outcomes) == Some(SkipReason::Rule)

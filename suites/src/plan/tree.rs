@@ -13,7 +13,7 @@ use super::test::{Cache, Skipped, Test};
 use super::test_files::{StartOrder, TestFiles};
 use crate::expectations::{EntryFile, Expectations, Outcomes, Subject};
 use crate::files::select::{NameFilter, Origin, Pattern, Selector};
-use crate::kind::{Missing, RunFacts, Source, SuiteKind, TestKey, Variant};
+use crate::kind::{DEFAULT, Missing, RunFacts, Source, SuiteKind, TestKey, Variant};
 use crate::kit::error::{OpenError, ReadError};
 use crate::kit::options::FlakyTests;
 
@@ -33,10 +33,12 @@ pub struct Tree {
     /// The number of selected variants in [`Self::variants`].
     pub(super) selected_variants: usize,
     pub(super) selectors: Vec<Selector>,
+    /// The word that TESTS consists of, if it selects the tests whose names contain it.
+    pub(super) name_part: Option<String>,
     /// What `--exclude` and `--filter` leave out.
     pub(super) narrowing: Narrowing,
     pub(super) suites: Vec<Suite>,
-    /// The files given with `--expectations`.
+    /// The files given with `--expectations` and `--skip-list`.
     pub(super) given: Vec<Arc<EntryFile>>,
     /// All directories that may be suites.
     pub(super) directories: BTreeSet<String>,
@@ -85,6 +87,12 @@ impl Tree {
     /// Returns the environment variables at which the tree's own runner turns quiet by itself.
     pub fn quiet_variables(&self) -> &[String] {
         &self.run.quiet_variables
+    }
+
+    /// Whether tests are printed without their variant: they are all of custom suites, and run in `default` alone.
+    pub fn omits_variants(&self) -> bool {
+        self.kinds.has_only_custom_suites
+            && matches!(&self.variants[..], [only] if only.name == DEFAULT)
     }
 
     /// Finds the tests, unless that was done before.

@@ -1,18 +1,19 @@
 //! Test cases of a bare checkout, and their labels for summaries.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_messages::judge::HarnessReport;
-use flotilla_messages::{Arg, Judge, Phase, Recipe, TestCase, WarmRun};
+use flotilla_messages::{Arg, Judge, Labels, Phase, Recipe, TestCase, WarmRun};
 use flotilla_os::ReadRoot;
 
+use super::TIMEOUT;
 use super::choice::imports;
 use super::frontmatter::Frontmatter;
 use super::host::Host;
 use super::suite::Test262Suite;
 use super::template::{Filling, has_harness};
-use crate::kind::{CaseContext, Labels, PreparedTest, SkippedByHost, Strictness, TestError};
+use crate::kind::{CaseContext, PreparedTest, SkippedByHost, Strictness, TestError};
 use crate::kit::cause::Cause;
 use crate::syntax::frontmatter::{FrontmatterError, IncludeError};
 
@@ -52,6 +53,8 @@ pub struct TestSource {
     pub matter: Frontmatter,
     /// The test's file, relative to the root.
     pub file: String,
+    /// The checkout's directory, relative to the root.
+    pub checkout: PathBuf,
     /// True if the test may import anything.
     pub imports: bool,
     /// True if it needs what belongs to a whole process.
@@ -104,13 +107,16 @@ impl TestSource {
         let async_harness = self.matter.has_flag("async").then_some(BEFORE_ASYNC);
         let includes = self.matter.includes.iter().map(String::as_str);
         let names = BEFORE_ALL.into_iter().chain(async_harness).chain(includes);
-        Ok(names.map(|name| format!("{HARNESS}/{name}")).collect())
+        let dir = self.checkout.join(HARNESS);
+        Ok(names
+            .map(|name| format!("{}/{name}", dir.display()))
+            .collect())
     }
 
     /// Checks that no include leaves the harness by a symbolic link. If `assert.js` does so too, the tree is made of links,
     /// as Bazel's runfiles are, and their targets say nothing.
     fn check_links(&self, root: &Path) -> Result<(), IncludeError> {
-        let dir = root.join(HARNESS);
+        let dir = root.join(&self.checkout).join(HARNESS);
         let leads_out = |name: &str| {
             // Resolving costs a system call for each directory, and almost no include needs it.
             let file = dir.join(name);
@@ -162,7 +168,11 @@ impl TestSource {
             true => HarnessReport::Apart,
         };
         Ok(Some(StrictHalf {
-            args: goal.args(&self.file),
+            args: host
+                .flags(&self.matter)
+                .map(Arg::Text)
+                .chain(goal.args(&self.file))
+                .collect(),
             recipe: Recipe {
                 beside,
                 ..filling.recipe(&file, goal.harness())
@@ -238,7 +248,9 @@ impl Test262Prepared {
         let mentions = |text: &str| memchr::memmem::find(source, text.as_bytes()).is_some();
         let imports = OF_IMPORTS.into_iter().any(mentions);
         let source = TestSource {
-            needs_process: OF_PROCESS.into_iter().any(mentions),
+            needs_process: OF_PROCESS.into_iter().any(mentions)
+                || suite.host.flags(&matter).next().is_some(),
+            checkout: suite.place.clone(),
             matter,
             file,
             imports,
@@ -264,6 +276,7 @@ impl Test262Prepared {
             file,
             imports,
             needs_process,
+            ..
         } = &self.source;
         let host = &self.suite.host;
         let Judge::Test262 {
@@ -321,9 +334,13 @@ impl PreparedTest for Test262Prepared {
         let host = &self.suite.host;
         let cause = Cause::new(format!("{reason} (host {})", host.kind));
         Some(match line {
-            Some(line) => cause.at(&host.file(), *line),
+            Some(line) => cause.at(Path::new(&host.kind), *line),
             None => cause,
         })
+    }
+
+    fn features(&self) -> &[String] {
+        &self.source.matter.features
     }
 
     fn labels(&self, name: &str) -> Option<Labels> {
@@ -355,6 +372,9 @@ impl PreparedTest for Test262Prepared {
             .chain(half_args)
             .collect();
         let mut patience = context.slow_factor();
+        if run.options.timeout.is_none() {
+            patience *= TIMEOUT / run.rules.timeout;
+        }
         for (flag, factor) in SLOW_FLAGS {
             if args
                 .iter()
@@ -424,6 +444,7 @@ mod tests {
                 includes,
                 ..Frontmatter::default()
             },
+            checkout: PathBuf::new(),
             file: "test/a.js".into(),
             imports: false,
             needs_process: false,

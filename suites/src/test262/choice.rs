@@ -27,7 +27,9 @@ pub fn selector(root: &Path, here: Option<&Path>, text: &str) -> Selector {
         .and_then(Path::to_str)
         .unwrap_or(text);
     let path = path.strip_prefix("./").unwrap_or(path);
-    let is_in_tree = root.join(path).exists() || root.join("test").join(path).exists();
+    let is_plain = !path.starts_with(['.', '/']);
+    let is_in_tree =
+        is_plain && (root.join(path).exists() || root.join("test").join(path).exists());
     let from_here = match here {
         Some(here) if !is_in_tree => seen_from(here, root, path),
         _ => None,
@@ -63,11 +65,33 @@ pub fn selector(root: &Path, here: Option<&Path>, text: &str) -> Selector {
     }
 }
 
-/// Returns a path relative to the root, if it leads from `here` to something in the directory of tests.
+/// Returns a path relative to the root, if it leads from `here` to tests or to a directory above them. From outside the
+/// checkout, it may be a pattern.
 fn seen_from(here: &Path, root: &Path, path: &str) -> Option<String> {
-    let seen = normalize(&here.join(path));
-    let inside = seen.strip_prefix(root.join("test")).ok()?.to_str()?;
-    seen.exists().then(|| format!("test/{inside}"))
+    let mut seen = normalize(&here.join(path));
+    let tests = root.join("test");
+    if !seen.starts_with(root) {
+        // The path may lead through symbolic links.
+        seen = seen.canonicalize().unwrap_or(seen);
+    }
+    if seen == root || seen == here && root.starts_with(here) {
+        return Some("test".into());
+    }
+    let inside = seen.strip_prefix(tests).ok()?.to_str()?;
+    (seen.exists() || !here.starts_with(root)).then(|| format!("test/{inside}"))
+}
+
+/// Returns whether one of TESTS is a name or a path of test262, whether or not there is such a test.
+pub fn is_about(root: &Path, here: Option<&Path>, text: &str) -> bool {
+    let first = text
+        .strip_prefix("test/")
+        .unwrap_or(text)
+        .split('/')
+        .next()
+        .unwrap_or_default();
+    first == SUITE
+        || !matches!(first, "" | "." | "..") && root.join("test").join(first).is_dir()
+        || here.is_some_and(|here| seen_from(here, root, text).is_some())
 }
 
 /// True if there is a test with this name. A directory may have the same name, as for `built-ins/Array/length`.

@@ -1,6 +1,8 @@
-//! Hosts: how an engine's shell is started, and what it can do. The data are in `conf/hosts/KIND.toml` and `KIND.js`.
+//! Hosts: how an engine's shell is started, and what it can do. The shipped ones are in `conf/hosts`, where
+//! `node.toml` explains the keys.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -11,6 +13,7 @@ use toml::Spanned;
 
 use super::frontmatter::Frontmatter;
 use super::template::{Filling, GoalError, Piece, argument, filled, has_harness, pieces};
+use crate::expectations::skips::line_finder;
 use crate::kind::EMPTY;
 use crate::kit::error::HostError;
 
@@ -32,7 +35,14 @@ const KINDS: &[(&str, &str, &str)] = &[
         include_str!("../../../conf/hosts/builtin.toml"),
         "",
     ),
+    ("bun", include_str!("../../../conf/hosts/bun.toml"), ""),
     kind!("d8"),
+    ("deno", include_str!("../../../conf/hosts/deno.toml"), ""),
+    (
+        "engine262",
+        include_str!("../../../conf/hosts/engine262.toml"),
+        "",
+    ),
     kind!("hermes"),
     kind!("jsc"),
     kind!("node"),
@@ -42,6 +52,8 @@ const KINDS: &[(&str, &str, &str)] = &[
 
 /// The kind of the built-in shell.
 const BUILTIN: &str = "builtin";
+/// The name of a host that a probe has made.
+pub const PROBED: &str = "of the probe";
 
 /// How an engine's shell is started, and what it can do.
 #[derive(Clone, Debug)]
@@ -50,16 +62,19 @@ pub struct Host {
     pub kind: String,
     prelude: String,
     script: Goal,
-    raw: Goal,
-    module: Option<Goal>,
+    /// `None` if raw tests run like others, with nothing else in their file.
+    raw: Option<Goal>,
+    pub(super) module: Option<Goal>,
     /// How ordinary tests run in a warm engine, if they can.
     pub warm: Option<Goal>,
     /// Patterns that find the reason of a failure.
     pub reasons: Vec<String>,
     uncaught: Uncaught,
     can_block: bool,
-    /// Each with its line.
-    left_out: Vec<(usize, HostSkipReason)>,
+    /// The shell's flags for each feature, or flag of the frontmatter.
+    flags: BTreeMap<String, Vec<String>>,
+    /// Each with its line, if it stands in a file of the user.
+    left_out: Vec<(Option<usize>, HostSkipReason)>,
 }
 
 /// How tests with one goal (script, raw or module) are run.
@@ -72,29 +87,31 @@ pub struct Goal {
     pub imports_beside: bool,
 }
 
-/// The contents of a host file.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+/// The contents of a host file. What it lacks may come from the host that it extends.
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
 struct HostFile {
-    #[serde(default)]
+    extends: Option<String>,
     shells: Vec<String>,
-    #[serde(default)]
+    recognized_by: Option<String>,
     prelude: Option<PathBuf>,
-    script: GoalFile,
-    #[serde(default)]
+    prelude_text: Option<String>,
+    script: Option<GoalFile>,
     raw: Option<GoalFile>,
-    #[serde(default)]
     module: Option<GoalFile>,
-    #[serde(default)]
     warm: Option<GoalFile>,
-    error: String,
-    #[serde(default)]
+    error: Option<String>,
     reasons: Vec<String>,
-    #[serde(default)]
     syntax_error: Option<PhaseSigns>,
-    can_block: bool,
-    #[serde(default)]
+    can_block: Option<bool>,
+    flags: BTreeMap<String, Vec<String>>,
     left_out: Vec<Spanned<HostSkipReason>>,
+}
+
+impl HostFile {
+    fn parse(name: &str, text: &str) -> Result<Self, HostError> {
+        toml::from_str(text).map_err(|error| content(name, error.to_string().trim_end()))
+    }
 }
 
 #[derive(Debug, Deserialize)]
@@ -122,21 +139,50 @@ struct HostSkipReason {
     /// Directories below `test`, such as `intl402`.
     #[serde(default)]
     below: Vec<String>,
+    /// The phases in which negative tests expect their error.
+    #[serde(default)]
+    negative: Vec<String>,
     reason: String,
 }
 
-fn kinds() -> String {
+/// Returns the host file and the prelude of a shipped host.
+fn shipped(name: &str) -> Result<(&'static str, &'static str), HostError> {
+    match KINDS.iter().find(|(kind, ..)| *kind == name) {
+        Some((_, text, prelude)) => Ok((text, prelude)),
+        None => Err(HostError::Unknown {
+            kinds: Vec::from_iter(Host::kinds()).join(" "),
+            name: name.to_owned(),
+        }),
+    }
+}
+
+/// Returns the files of the shipped hosts, with their names.
+fn shipped_files() -> impl Iterator<Item = (&'static str, HostFile)> {
+    // A test checks that all of them can be parsed.
     KINDS
         .iter()
-        .map(|(kind, ..)| *kind)
-        .collect::<Vec<_>>()
-        .join(" ")
+        .filter_map(|(kind, text, _)| Some((*kind, HostFile::parse(kind, text).ok()?)))
 }
 
 impl Host {
-    /// Returns whether a name is that of a built-in kind. Such a name never means a file.
+    /// Returns the names of the shipped hosts.
+    pub fn kinds() -> impl Iterator<Item = &'static str> {
+        KINDS.iter().map(|(kind, ..)| *kind)
+    }
+
+    /// Returns whether a name is that of a shipped host. Such a name never means a file.
     pub fn is_kind(name: &str) -> bool {
-        KINDS.iter().any(|(kind, ..)| *kind == name)
+        Self::kinds().any(|kind| kind == name)
+    }
+
+    /// Returns the file of a shipped host with its prelude inside, so that a copy of it works anywhere.
+    ///
+    /// # Errors
+    /// [`HostError::Unknown`]
+    pub fn text_of(kind: &str) -> Result<String, HostError> {
+        let (text, prelude) = shipped(kind)?;
+        let inside = format!("prelude-text = '''\n{prelude}'''");
+        Ok(text.replace(&format!("prelude = \"{kind}.js\""), &inside))
     }
 
     /// Returns the host of this kind, or the one that this file describes (`--host`).
@@ -144,9 +190,10 @@ impl Host {
     /// # Errors
     /// [`HostError`]: an unknown name, a file that cannot be read, or invalid contents.
     pub fn named(name: &str) -> Result<Self, HostError> {
-        if let Some((kind, text, prelude)) = KINDS.iter().find(|(kind, ..)| *kind == name) {
-            return Self::parse(kind, text, |_| Ok((*prelude).to_owned()));
-        }
+        let unknown = match shipped(name) {
+            Ok((text, prelude)) => return Self::parse(name, text, |_| Ok(prelude.to_owned())),
+            Err(unknown) => unknown,
+        };
         let path = Path::new(name);
         match flotilla_os::read(path) {
             Ok(bytes) => Self::parse(name, &String::from_utf8_lossy(&bytes), |prelude| {
@@ -155,10 +202,7 @@ impl Host {
                     flotilla_os::read(&path).map_err(|source| HostError::Read { path, source })?;
                 Ok(String::from_utf8_lossy(&bytes).into_owned())
             }),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Err(HostError::Unknown {
-                kinds: kinds(),
-                name: name.to_owned(),
-            }),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Err(unknown),
             Err(source) => Err(HostError::Read {
                 path: path.to_owned(),
                 source,
@@ -174,32 +218,23 @@ impl Host {
         Self::named(BUILTIN)
     }
 
-    /// Returns the host for a shell, chosen by the beginning of its file name: `node`, `node20`, `qjs-debug` and
+    /// Returns the shipped host for a shell, by the beginning of its file name: `node`, `node20`, `qjs-debug` and
     /// `qjs.exe` are all known.
-    ///
-    /// # Errors
-    /// [`HostError::Shell`] if no kind has a shell of this name.
-    pub fn for_shell(shell: &Path) -> Result<Self, HostError> {
-        let name = shell
-            .file_name()
-            .unwrap_or_default()
-            .to_string_lossy()
-            .into_owned();
-        for (kind, text, prelude) in KINDS {
-            let file: HostFile =
-                toml::from_str(text).map_err(|error| content(kind, &error.to_string()))?;
-            let is = |known: &String| {
-                let rest = name.strip_prefix(known.as_str());
-                rest.is_some_and(|rest| !rest.starts_with(|c: char| c.is_alphabetic()))
-            };
-            if file.shells.iter().any(is) {
-                return Self::parse(kind, text, |_| Ok((*prelude).to_owned()));
-            }
-        }
-        Err(HostError::Shell {
-            kinds: kinds(),
-            shell: name,
-        })
+    pub fn kind_of_shell(shell: &Path) -> Option<&'static str> {
+        let name = shell.file_name()?.to_str()?;
+        let is_called = |known: &String| {
+            let rest = name.strip_prefix(known.as_str());
+            rest.is_some_and(|rest| !rest.starts_with(char::is_alphabetic))
+        };
+        let (kind, _) = shipped_files().find(|(_, file)| file.shells.iter().any(is_called))?;
+        Some(kind)
+    }
+
+    /// Returns the shipped hosts that a probe can recognize, each with an expression that is true on its shell.
+    pub(super) fn signs() -> Vec<(&'static str, String)> {
+        shipped_files()
+            .filter_map(|(kind, file)| Some((kind, file.recognized_by?)))
+            .collect()
     }
 
     /// Parses a host file. `prelude` reads the prelude file that it names.
@@ -211,84 +246,111 @@ impl Host {
         text: &str,
         prelude: impl FnOnce(&Path) -> Result<String, HostError>,
     ) -> Result<Self, HostError> {
-        let file: HostFile =
-            toml::from_str(text).map_err(|error| content(name, error.to_string().trim_end()))?;
-        let wrong = |error: GoalError| content(name, &error.to_string());
-        let uncaught = Uncaught {
-            pattern: file.error,
-            phases: file.syntax_error,
+        let file = HostFile::parse(name, text)?;
+        let mut host = match &file.extends {
+            Some(kind) => {
+                shipped(kind)?;
+                Self::named(kind)?
+            }
+            None => Self::from_essentials(name, &file)?,
         };
-        flotilla_judge::check_uncaught(&uncaught)
+        host.kind = name.to_owned();
+        if let Some(path) = &file.prelude {
+            host.prelude = prelude(path)?;
+        }
+        host.take_goals(&file)
             .map_err(|error| content(name, &error.to_string()))?;
-        if let Some(why) = file
+        host.prelude = file.prelude_text.unwrap_or(host.prelude);
+        host.uncaught.pattern = file.error.unwrap_or(host.uncaught.pattern);
+        host.uncaught.phases = file.syntax_error.or(host.uncaught.phases);
+        host.can_block = file.can_block.unwrap_or(host.can_block);
+        host.reasons.extend(file.reasons);
+        host.flags.extend(file.flags);
+        let line_of = line_finder(text);
+        let is_users = !Self::is_kind(name) && name != PROBED;
+        for rule in file.left_out {
+            let line = is_users.then(|| line_of(rule.span().start));
+            host.left_out.push((line, rule.into_inner()));
+        }
+
+        flotilla_judge::check_uncaught(&host.uncaught)
+            .map_err(|error| content(name, &error.to_string()))?;
+        let mut problems = host
             .reasons
             .iter()
-            .find_map(|pattern| flotilla_judge::pattern_problem(pattern))
-        {
+            .filter_map(|it| flotilla_judge::pattern_problem(it));
+        if let Some(why) = problems.next() {
             return Err(content(
                 name,
                 &format!("invalid regular expression in reasons: {why}"),
             ));
         }
-        let script = Goal::read(&file.script).map_err(wrong)?;
-        let raw = match &file.raw {
-            Some(raw) => Goal::read(raw).map_err(wrong)?,
-            None => Goal {
-                file: vec![Piece::Test],
-                imports_beside: true,
-                ..script.clone()
-            },
-        };
-        let line = |at| 1 + text.bytes().take(at).filter(|byte| *byte == b'\n').count();
+        Ok(host)
+    }
+
+    /// Returns a host with only those keys of a file that it must have if it extends no other.
+    fn from_essentials(name: &str, file: &HostFile) -> Result<Self, HostError> {
+        let missing = |key: &str| content(name, &format!("missing field `{key}`, or `extends`"));
+        let script = file.script.as_ref().ok_or_else(|| missing("script"))?;
         Ok(Self {
-            kind: name.to_owned(),
-            prelude: file
-                .prelude
-                .as_deref()
-                .map(prelude)
-                .transpose()?
-                .unwrap_or_default(),
-            raw,
-            module: file
-                .module
-                .as_ref()
-                .map(Goal::read)
-                .transpose()
-                .map_err(wrong)?,
-            warm: file
-                .warm
-                .as_ref()
-                .map(Goal::read_warm)
-                .transpose()
-                .map_err(wrong)?,
-            script,
-            reasons: file.reasons,
-            uncaught,
-            can_block: file.can_block,
-            left_out: file
-                .left_out
-                .into_iter()
-                .map(|rule| (line(rule.span().start), rule.into_inner()))
-                .collect(),
+            kind: String::new(),
+            prelude: String::new(),
+            script: Goal::read(script).map_err(|error| content(name, &error.to_string()))?,
+            raw: None,
+            module: None,
+            warm: None,
+            reasons: Vec::new(),
+            uncaught: Uncaught {
+                pattern: file.error.clone().ok_or_else(|| missing("error"))?,
+                phases: None,
+            },
+            can_block: file.can_block.ok_or_else(|| missing("can-block"))?,
+            flags: BTreeMap::new(),
+            left_out: Vec::new(),
         })
     }
 
-    /// Returns the host's file; for a built-in kind, its place in Flotilla's sources.
-    pub fn file(&self) -> PathBuf {
-        if Self::is_kind(&self.kind) {
-            format!("conf/hosts/{}.toml", self.kind).into()
-        } else {
-            (&self.kind).into()
+    /// Replaces the goals that a file has.
+    fn take_goals(&mut self, file: &HostFile) -> Result<(), GoalError> {
+        if let Some(script) = &file.script {
+            self.script = Goal::read(script)?;
         }
+        if let Some(raw) = &file.raw {
+            self.raw = Some(Goal::read(raw)?);
+        }
+        if let Some(module) = &file.module {
+            self.module = Some(Goal::read(module)?);
+        }
+        if let Some(warm) = &file.warm {
+            self.warm = Some(Goal::read_warm(warm)?);
+        }
+        Ok(())
+    }
+
+    /// Returns the shell's flags for the features and flags of a test.
+    pub fn flags<'a>(&'a self, matter: &'a Frontmatter) -> impl Iterator<Item = String> + 'a {
+        let applies = |(name, _): &(&String, _)| matter.has_feature(name) || matter.has_flag(name);
+        self.flags
+            .iter()
+            .filter(applies)
+            .flat_map(|(_, flags)| flags)
+            .cloned()
     }
 
     /// Returns how a test is run, or `None` if this host cannot run such tests at all.
-    pub fn goal(&self, matter: &Frontmatter) -> Option<&Goal> {
-        match (matter.has_flag("module"), matter.has_flag("raw")) {
-            (true, _) => self.module.as_ref(),
-            (false, true) => Some(&self.raw),
-            (false, false) => Some(&self.script),
+    pub fn goal(&self, matter: &Frontmatter) -> Option<Cow<'_, Goal>> {
+        if matter.has_flag("module") {
+            return self.module.as_ref().map(Cow::Borrowed);
         }
+        Some(match &self.raw {
+            _ if !matter.has_flag("raw") => Cow::Borrowed(&self.script),
+            Some(raw) => Cow::Borrowed(raw),
+            None => Cow::Owned(Goal {
+                file: vec![Piece::Test],
+                imports_beside: true,
+                ..self.script.clone()
+            }),
+        })
     }
 
     /// Returns the reason why this host cannot run a test, whatever its engine can do, with the line of its rule.
@@ -301,10 +363,11 @@ impl Host {
         if matter.has_flag("module") && self.module.is_none() {
             return Some(("the host does not support modules", None));
         }
-        if matter.has_flag("CanBlockIsFalse") && self.can_block {
+        let lacks = |flag| matter.has_flag(flag) && !self.flags.contains_key(flag);
+        if lacks("CanBlockIsFalse") && self.can_block {
             return Some(("its agents may block (CanBlockIsFalse)", None));
         }
-        if matter.has_flag("CanBlockIsTrue") && !self.can_block {
+        if lacks("CanBlockIsTrue") && !self.can_block {
             return Some(("its main agent may not block (CanBlockIsTrue)", None));
         }
         let any = |wanted: &[String], own: &[String]| wanted.iter().any(|word| own.contains(word));
@@ -323,8 +386,12 @@ impl Host {
                 || any(&rule.flags, &matter.flags)
                 || any(&rule.includes, &matter.includes)
                 || rule.below.iter().any(below)
+                || matter
+                    .negative
+                    .as_ref()
+                    .is_some_and(|negative| rule.negative.contains(&negative.phase.to_string()))
         });
-        rule.map(|(line, rule)| (rule.reason.as_str(), Some(*line)))
+        rule.map(|(line, rule)| (rule.reason.as_str(), *line))
     }
 
     /// Returns the texts that [`Self::refuses`] looks for in a source.

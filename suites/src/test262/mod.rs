@@ -1,7 +1,7 @@
 //! Runs test262 from a bare checkout of tc39/test262 on any engine, by the rules of its
 //! INTERPRETING.md.
 //!
-//! The whole checkout is one [`suite`]. A test's [`frontmatter`] says in which modes it runs, which
+//! The whole checkout is one [`suite`], either as the tree itself or within a project. A test's [`frontmatter`] says in which modes it runs, which
 //! harness files it needs and how it must end. A [`host`] adapts an engine's shell to that: its
 //! [templates](template) say how harness and test are put together into the files that the shell
 //! gets.
@@ -11,55 +11,89 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use choice::{FeatureFilter, selector};
-use flotilla_messages::Program;
+use choice::{FeatureFilter, is_about, selector};
+use flotilla_messages::case::normalize;
+use flotilla_messages::{Program, shell_words};
+use flotilla_os::ReadRoot;
 use suite::Test262Suite;
 
 use crate::expectations::StatusFile;
 use crate::files::read_text_if_there;
-use crate::files::select::Pattern;
+use crate::files::select::{Pattern, Selector};
 use crate::kind::{Candidate, Loader, Opened, Opening, RunFacts, TreeKind, TreeRules, Typed};
 use crate::kit::error::{HostError, OpenError};
 use crate::kit::options::Options;
 use crate::v8::assumed_build;
 
 mod case;
+mod checks;
 mod choice;
 mod edition;
 mod frontmatter;
 mod host;
+mod probe;
 mod read_ahead;
 mod suite;
 mod template;
 
 pub use case::area;
+pub use checks::HostCheck;
 pub use edition::{Edition, Hints, proposed};
 pub use frontmatter::Frontmatter;
 pub use host::Host;
+pub use probe::ShellProbe;
 
 /// The name of a checkout's only suite.
 pub const SUITE: &str = "test262";
 /// The time limit in seconds, as in test262-harness.
 const TIMEOUT: f64 = 10.0;
 
-/// A bare checkout: a tree that is one suite, with one variant and no build.
+/// The time limit of other suites in the same project, in seconds.
+const TIMEOUT_OF_OTHERS: f64 = 60.0;
+/// Where test262 is published.
+const REPOSITORY: &str = "https://github.com/tc39/test262";
+
+/// A checkout, or a project that has one. It has one variant and no build.
 #[derive(Debug)]
 pub struct Test262Tree {
     run: Arc<RunFacts>,
+    /// The checkout's directory.
+    checkout: ReadRoot,
+    /// Whether the tree has no other suite.
+    is_alone: bool,
 }
 
 impl Test262Tree {
-    /// Reads a checkout.
+    /// Reads a tree. Unless test262 `is_alone`, the tree has custom suites too.
     ///
     /// # Errors
-    /// The checkout lacks its harness, or an option is invalid.
-    pub fn read(options: Options) -> Result<Self, OpenError> {
-        if !has_harness(&options.root) {
-            return Err(OpenError::NoHarness(options.root.to_path_buf()));
+    /// An option is invalid.
+    pub fn read(options: Options, is_alone: bool) -> Result<Self, OpenError> {
+        let dir = options.test262.clone().unwrap_or_default();
+        let checkout = options.root.at(normalize(&options.root.join(dir)));
+        let timeout = if is_alone { TIMEOUT } else { TIMEOUT_OF_OTHERS };
+        Ok(Self {
+            run: Arc::new(facts(options, timeout)?),
+            checkout,
+            is_alone,
+        })
+    }
+
+    /// Checks that the checkout is there, and says how to fetch it if not.
+    fn check_fetched(&self) -> Result<(), OpenError> {
+        if has_harness(&self.checkout) {
+            return Ok(());
         }
-        let build = assumed_build(&options)?;
-        let run = RunFacts::new(options, SUITE.into(), TreeRules::new("d8", TIMEOUT), build)?;
-        Ok(Self { run: Arc::new(run) })
+        if is_root(&self.checkout) {
+            return Err(OpenError::NoHarness(self.checkout.to_path_buf()));
+        }
+        let dir = self.run.relative(&self.checkout);
+
+        Err(OpenError::NoCheckout {
+            dir: dir.to_owned(),
+            is_submodule: submodule(self.run.root()).is_some_and(|path| path == dir),
+            command: fetch_command(self.run.root(), dir),
+        })
     }
 
     fn open(&self, opening: &Opening<'_>) -> Result<Opened, OpenError> {
@@ -73,27 +107,42 @@ impl Test262Tree {
             opening.reading,
         )?;
         let program = run.engine();
-        let host = match (&run.options.host, &program) {
-            (Some(name), _) => Host::named(name)?,
-            (None, Program::Builtin) => Host::builtin()?,
-            (None, Program::Shell(shell)) => Host::for_shell(Path::new(&shell.relative()))?,
-        };
-        if run.options.warm.is_some() && host.warm.is_none() {
-            return Err(HostError::Cold(host.kind).into());
+        let (host, note) = probe::host_of(run)?;
+        let mut warnings = Vec::from_iter(note);
+        if let Some(warming) = &run.options.warm
+            && host.warm.is_none()
+        {
+            if program != Program::Builtin {
+                return Err(HostError::Cold(host.kind).into());
+            }
+            warming.end();
+            warnings.push("--warm has no effect: the built-in shell starts each test without loading the engine anew".into());
         }
         let suite = Test262Suite {
             host,
-            features: FeatureFilter::read(run.root(), &run.options.features)?,
+            features: FeatureFilter::read(&self.checkout, &run.options.features)?,
             program,
             ahead: Default::default(),
+            place: run.relative(&self.checkout).to_owned(),
             run: Arc::clone(run),
         };
         Ok(Opened {
             suite: Some(Box::new(Arc::new(suite))),
             status,
+            warnings,
             ..Opened::default()
         })
     }
+
+    fn selector(&self, text: &str) -> Selector {
+        selector(&self.checkout, self.run.options.here.as_deref(), text)
+    }
+}
+
+/// Returns the facts of a run whose tests have this many seconds by default.
+fn facts(options: Options, timeout: f64) -> Result<RunFacts, OpenError> {
+    let build = assumed_build(&options)?;
+    RunFacts::new(options, SUITE.into(), TreeRules::new("d8", timeout), build)
 }
 
 impl TreeKind for Test262Tree {
@@ -102,28 +151,72 @@ impl TreeKind for Test262Tree {
     }
 
     fn only_suite(&self) -> Option<&'static str> {
-        Some(SUITE)
+        self.is_alone.then_some(SUITE)
+    }
+
+    fn selectors(&self, text: &str, suites: &[String]) -> Option<Vec<Selector>> {
+        let first = text.split('/').next().unwrap_or_default();
+        let is_of_other = first != SUITE && suites.iter().any(|suite| suite == first);
+        let is_own = is_about(&self.checkout, self.run.options.here.as_deref(), text);
+        (is_own && !is_of_other).then(|| vec![self.selector(text)])
     }
 }
 
 impl Loader for Test262Tree {
-    fn recognizes(&self, dir: &Path, _: &str) -> bool {
-        dir == self.run.root().as_ref()
+    fn recognizes(&self, _: &Path, name: &str) -> bool {
+        name == SUITE
     }
 
-    fn pattern(&self, dir: &Path, _: &str, typed: Typed<'_>) -> Option<Pattern> {
-        Some(selector(dir, self.run.options.here.as_deref(), typed.inside).pattern)
+    fn named_suites(&self) -> Vec<String> {
+        vec![SUITE.into()]
+    }
+
+    fn pattern(&self, _: &Path, _: &str, typed: Typed<'_>) -> Option<Pattern> {
+        Some(self.selector(typed.inside).pattern)
     }
 
     fn choose(&self, dir: PathBuf, name: &str) -> Result<Option<Candidate<'_>>, OpenError> {
-        Ok(self.recognizes(&dir, name).then(|| Candidate {
+        if !self.recognizes(&dir, name) {
+            return Ok(None);
+        }
+        self.check_fetched()?;
+        Ok(Some(Candidate {
             name: name.to_owned(),
-            dir,
+            dir: self.checkout.to_path_buf(),
             needs_build: false,
             also: None,
             open: Box::new(|opening| self.open(opening)),
         }))
     }
+}
+
+/// Returns the command that fetches test262 into a directory of a project.
+pub fn fetch_command(root: &ReadRoot, dir: &Path) -> String {
+    // Without --checkout, git passes over a submodule that has `update = none`, as that of quickjs-ng does.
+    let start = if submodule(root).is_some_and(|path| path == dir) {
+        "git submodule update --init --checkout".to_owned()
+    } else {
+        format!("git clone --depth 1 {REPOSITORY}")
+    };
+    format!(
+        "{start} {}",
+        String::from_utf8_lossy(&shell_words::word(dir))
+    )
+}
+
+/// Returns the path of the submodule of a repository that is test262, if it has one.
+pub fn submodule(root: &ReadRoot) -> Option<PathBuf> {
+    let modules = root.text(".gitmodules")?;
+    modules.split("[submodule").find_map(|module| {
+        let value = |wanted: &str| {
+            let mut pairs = module.lines().filter_map(|line| line.split_once('='));
+            pairs
+                .find(|(key, _)| key.trim() == wanted)
+                .map(|(_, value)| value.trim())
+        };
+        let url = value("url")?.trim_end_matches('/').trim_end_matches(".git");
+        url.ends_with(SUITE).then_some(value("path")?.into())
+    })
 }
 
 /// A file of every checkout's harness.

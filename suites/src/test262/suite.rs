@@ -1,6 +1,6 @@
 //! A bare checkout as a suite.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 use flotilla_messages::{Program, Trial};
@@ -20,11 +20,13 @@ use crate::kit::error::ReadError;
 
 /// The directory of the tests, relative to the root.
 pub const TESTS: &str = "test";
-/// A checkout of test262: one suite, whose directory is the root.
+/// A checkout of test262 as a suite.
 #[derive(Debug)]
 pub struct Test262Suite {
     /// The facts that all tests of the run share.
     pub run: Arc<RunFacts>,
+    /// The checkout's directory: relative to the root, empty for the root itself, and absolute outside of it.
+    pub place: PathBuf,
     /// How the engine's shell is started, and what it can do.
     pub host: Host,
     /// The features whose tests run.
@@ -38,7 +40,7 @@ pub struct Test262Suite {
 impl Test262Suite {
     /// Returns the path of the directory of the tests.
     pub fn tests_dir(&self) -> PathBuf {
-        self.run.root().join(TESTS)
+        self.run.root().join(&self.place).join(TESTS)
     }
 }
 
@@ -127,7 +129,11 @@ impl SuiteKind for Arc<Test262Suite> {
         if !FileKey::unpack(test.key.0).utf8 {
             return Err(FileError::NameNotUtf8.into());
         }
-        let file = [TESTS, "/", test.name, EXTENSION].concat();
+        let file = format!(
+            "{}/{}{EXTENSION}",
+            self.place.join(TESTS).display(),
+            test.name
+        );
         if let Some((matter, texts)) = self.ahead.get().and_then(|ahead| ahead.get(test.name)) {
             return Ok(Box::new(Test262Prepared::new(
                 self,
@@ -153,9 +159,16 @@ impl SuiteKind for Arc<Test262Suite> {
     }
 
     /// Returns the harness and the directories of the selected tests, which also contain their fixtures.
-    fn needs(&self, _: &str, filter: &NameFilter) -> Result<Needs, Bound> {
-        let mut paths = vec![PathBuf::from("harness")];
-        paths.extend(filter.directories().map(|dir| Path::new(TESTS).join(dir)));
+    fn needs(&self, suite: &str, filter: &NameFilter) -> Result<Needs, Bound> {
+        if self.place.is_absolute() {
+            return Err(Bound::Suite(suite.to_owned()));
+        }
+        let mut paths = vec![self.place.join("harness")];
+        paths.extend(
+            filter
+                .directories()
+                .map(|dir| self.place.join(TESTS).join(dir)),
+        );
         let engines = vec![Engine {
             program: self.program.clone(),
             probe: Some(EMPTY),

@@ -16,7 +16,7 @@ use crate::kind::{
     Build, Conventions, DEFAULT, Missing, Mode, RunFacts, RunnerQuery, TestFlags, TreeKind,
     TreeRules,
 };
-use crate::kit::error::{OpenError, OwnRunnerError};
+use crate::kit::error::{OpenError, OwnRunnerError, ReadError};
 use crate::kit::options::{Options, split_option};
 use crate::kit::{on_path, owned};
 
@@ -46,11 +46,11 @@ pub struct V8Tree {
 }
 
 impl V8Tree {
-    /// Reads the tree and the build that the options select.
+    /// Reads the tree and the build that the options select. If it `has_only_custom_suites`, the build needs no configuration.
     ///
     /// # Errors
     /// A problem with the build's configuration, the tree's tables or the options.
-    pub fn read(options: Options) -> Result<Self, OpenError> {
+    pub fn read(options: Options, has_only_custom_suites: bool) -> Result<Self, OpenError> {
         let root = &options.root;
         let has_runner =
             root.join("tools/testrunner").is_dir() || root.join("tools/run-tests.py").is_file();
@@ -62,7 +62,13 @@ impl V8Tree {
         };
         let detected = detect(root, config.as_deref());
         let dialect = &detected.dialect;
-        let build = V8Build::read(&options, dialect, detected.newer)?;
+        let build = match V8Build::read(&options, dialect, detected.newer) {
+            Err(OpenError::NoBuild { dir, .. }) if has_only_custom_suites && !has_runner => {
+                root.list(&dir).map_err(ReadError::at(&dir))?;
+                V8Build::assumed(&options, dialect)?
+            }
+            build => build?,
+        };
         let tables = if detected.newer && has_runner {
             newer_tables::read(&options, dialect, build.mode)
         } else {

@@ -105,7 +105,7 @@ fn a_suite_whose_program_is_not_built_is_named_with_its_target_and_makes_exit_co
         ],
     );
     says(
-        &tree.run(&["sub"]),
+        &tree.run(&["sub", "mjsunit"]),
         2,
         &["unknown suite 'sub'; to select the tests of any suite by that name: '*sub*'"],
     );

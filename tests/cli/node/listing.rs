@@ -60,7 +60,7 @@ fn tests_are_selected_by_suite_path_subsystem_and_regular_expression() {
         &["did you mean 'parallel/test-fs-read'"],
     );
     says(
-        &tree.run(&["test-os-eol"]),
+        &tree.run(&["test-os-eol", "parallel"]),
         2,
         &["did you mean 'parallel/test-os-eol'"],
     );

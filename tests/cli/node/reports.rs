@@ -106,7 +106,7 @@ fn the_history_marks_tests_as_flaky_on_request() {
 }
 
 #[test]
-fn conformance_is_by_module_without_skips() {
+fn conformance_is_by_module() {
     let tree = Fixture::node(&[
         ("parallel/test-fs-a.js", ""),
         ("parallel/test-fs-a.mjs", "exit 1"),
@@ -118,8 +118,9 @@ fn conformance_is_by_module_without_skips() {
     let ran = tree.run(&["--conformance", &file]);
     let table = fs::read_to_string(&file).unwrap();
     insta::assert_snapshot!(table);
-    says(&ran, 1, &[&table]);
-    says(&tree.subcommand(&["runs", "replay"]), 1, &[&table]);
+    let table = &table[table.find("| module").unwrap()..];
+    says(&ran, 1, &[table]);
+    says(&tree.subcommand(&["runs", "replay"]), 1, &[table]);
     assert!(!tree.run(&[]).all().contains("module"));
 }
 
@@ -137,7 +138,7 @@ fn options_without_effect_say_so() {
     says(
         &ran,
         0,
-        &["--measure-flakiness has no effect: use --rerun-failures-count"],
+        &["--measure-flakiness has no effect: use --retries"],
     );
     assert_eq!(ran.all().matches("has no effect").count(), 6);
     says(

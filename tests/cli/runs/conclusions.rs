@@ -219,7 +219,7 @@ impl Ended {
         if !self.has_scores {
             printed(
                 &runner(&self.tree, "runs replay r.ndjson --conformance c.md", 2),
-                "works only in",
+                "works only for",
             );
             return self.json();
         }

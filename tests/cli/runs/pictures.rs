@@ -77,7 +77,7 @@ fn a_run_is_not_mistaken_for_the_output_file() {
     let tree = Fixture::with(&[("a", "true")]);
     runner(&tree, "--events log", 0);
     runner(&tree, "runs export run.zip", 0);
-    for words in ["trace", "report --html", "export 1", "replay --junitout"] {
+    for words in ["trace 1", "report --html", "export 1", "replay --junitout"] {
         for file in ["2", "last", "log", "run.zip", "-"] {
             printed(
                 &runner(&tree, &format!("runs {words} {file}"), 2),

@@ -120,11 +120,7 @@ fn what_a_run_writes_into_the_tree_is_no_input() {
     let launch = format!("{} --store={}", worker(&home), home.path("store").display());
     let run = || {
         let mut command = command(&tree.root(), &home.root(), &[&launch, "--local-jobs=0"]);
-        command.args([
-            "--junitout=junit",
-            "--events=events",
-            "--logfile=test/mjsunit/log",
-        ]);
+        command.args(["--junitout=junit", "--events=events", "--logfile=test/log"]);
         command
             .arg("--json-test-results=json")
             .current_dir(tree.root());

@@ -259,11 +259,11 @@ fn without_an_identity_only_start_makes_one() {
         failed(
             machine.serving(word, &[]).output().unwrap(),
             1,
-            &["peerd setup"],
+            &["peerd start"],
         );
     }
-    machine.refused(&["stop"], 1, &["peerd setup"]);
-    machine.refused(&["log"], 1, &["peerd setup"]);
+    machine.refused(&["stop"], 1, &["peerd start"]);
+    machine.refused(&["log"], 1, &["peerd start"]);
     assert!(!machine.path("").exists());
     assert!(machine.start(&[]).contains("created a new identity"));
     machine.done(&["stop"]);

@@ -167,8 +167,8 @@ fn an_identity_that_others_can_read_is_not_used() {
 #[test]
 fn without_setup_the_error_names_the_command() {
     let machine = Machine::bare();
-    machine.refused(&["fingerprint"], 1, &["peerd setup"]);
-    machine.refused(&["approve", "x.pem"], 1, &["peerd setup"]);
+    machine.refused(&["fingerprint"], 1, &["peerd start"]);
+    machine.refused(&["approve", "x.pem"], 1, &["peerd start"]);
     assert!(!machine.path("").exists(), "nothing was made");
 }
 

@@ -16,6 +16,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use flotilla_messages::amount::bytes;
+use flotilla_messages::port::work::IS_DRAINING;
 use flotilla_messages::{Fingerprint, PeerPart};
 use flotilla_scheduler::Candidates;
 
@@ -552,6 +553,10 @@ impl PeersCore {
         self.answering.insert(number);
         if !peer.state.is_here() {
             effects.push(peer.idle(format!("it {text}")));
+            // The user has heard that when the peer left.
+            if peer.has_joined && text == IS_DRAINING {
+                return;
+            }
         }
         effects.push(Effect::Notice(format!("{} {text}", peer.target.name)));
     }

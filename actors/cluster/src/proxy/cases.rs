@@ -160,6 +160,7 @@ pub(super) fn wire_size(case: &TestCase) -> usize {
         name,
         variant,
         detail,
+        is_only_variant: _,
     } = &case.name;
     let names = [suite, name, variant, &case.id]
         .into_iter()

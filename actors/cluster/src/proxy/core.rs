@@ -19,7 +19,7 @@ use flotilla_messages::inputs::Digest;
 use flotilla_messages::judge::MAX_DIFFERENCE;
 use flotilla_messages::outcome::MAX_LEFT_BEHIND;
 use flotilla_messages::port::work::{
-    MAX_LEASES, RemoteEnding, RemoteLease, RemoteNews, Share, WorkMessage,
+    IS_DRAINING, MAX_LEASES, RemoteEnding, RemoteLease, RemoteNews, Share, WorkMessage,
 };
 use flotilla_messages::untrusted::{LONG, NAME, untrusted_lines, untrusted_text};
 use flotilla_messages::{Outcome, TestCase};
@@ -352,9 +352,7 @@ impl ProxyCore {
             (WorkMessage::Draining, _) => {
                 if !self.drains {
                     self.drains = true;
-                    effects.push(Effect::Notice(
-                        "is draining: it starts no more tests for now".into(),
-                    ));
+                    effects.push(Effect::Notice(IS_DRAINING.into()));
                 }
             }
             (WorkMessage::WantAll, ProxyState::Preparing) if !self.has_asked => {

@@ -251,6 +251,10 @@ impl LocalHandler {
                     None => Answer::Done,
                 })
             }
+            Question::ServePage => {
+                self.watch.send(DaemonEvent::PageWanted);
+                at_once(Answer::Done)
+            }
             Question::Shutdown => {
                 log::info!(target: "local", "shutdown requested");
                 // The answer still goes out: the daemon stops this actor last.

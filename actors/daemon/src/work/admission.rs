@@ -31,11 +31,11 @@ pub enum AdmissionError {
     Packet(#[from] PacketError),
     #[error("the work packet is signed by {0}, not by this link's key")]
     OtherIssuer(Fingerprint),
-    #[error("the work packet is for {0}, not for this machine")]
+    #[error("the work packet is for {0}, not for this peer")]
     OtherRecipient(Fingerprint),
     #[error("the work packet is for another connection")]
     OtherConnection,
-    #[error("the engine is for {} {}, this machine is {OS} {ARCH}", untrusted_text(.os, NAME), untrusted_text(.arch, NAME))]
+    #[error("the engine is for {} {}, but the peer is {OS} {ARCH}", untrusted_text(.os, NAME), untrusted_text(.arch, NAME))]
     OtherPlatform { os: String, arch: String },
     /// The engine needs a library or a processor that this machine lacks.
     #[error("{0}")]
@@ -50,7 +50,7 @@ pub enum AdmissionError {
     NotAPath(&'static str, String),
     #[error("{0} is a file made for the test")]
     MadeFile(&'static str),
-    #[error("the variable '{}' is reserved for this machine", untrusted_text(.0, NAME))]
+    #[error("the variable '{}' is reserved for the peer", untrusted_text(.0, NAME))]
     ReservedVariable(String),
 }
 
@@ -263,9 +263,7 @@ pub(super) mod tests {
                 .contains("not by this link's key")
         );
         assert!(admit(&signed[1..], &policy()).is_err());
-        assert!(
-            refused(|packet| packet.recipient = policy().client).contains("not for this machine")
-        );
+        assert!(refused(|packet| packet.recipient = policy().client).contains("not for this peer"));
         assert!(refused(|packet| packet.exporter[0] ^= 1).contains("another connection"));
         let engine = Native {
             os: "plan9\n".into(),
@@ -340,7 +338,7 @@ pub(super) mod tests {
         let refusal = needs("libc.so.6", "GLIBC_2.38").unwrap_err();
         assert_eq!(
             refusal,
-            "the engine needs GLIBC_2.38, this machine has GLIBC_2.31 (libc.so.6)"
+            "the engine needs GLIBC_2.38, but the peer has GLIBC_2.31 (libc.so.6)"
         );
         assert!(
             needs("libc.so.6", "GLIBC_2.38\n\x1b[2J")
@@ -361,7 +359,7 @@ pub(super) mod tests {
         .unwrap_err();
         assert_eq!(
             refusal,
-            "the engine needs an x86-64-v3 processor, this machine has x86-64-v2"
+            "the engine needs an x86-64-v3 processor, but the peer has x86-64-v2"
         );
     }
 

@@ -52,6 +52,7 @@ fn test_case(command: &ListCommand, root: &Path) -> Option<TestCase> {
         name: "tests".into(),
         variant: String::new(),
         detail: None,
+        is_only_variant: false,
     };
     Some(TestCase {
         args: args.iter().map(|word| arg(word)).collect(),

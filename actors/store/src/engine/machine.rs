@@ -50,7 +50,7 @@ impl Machine {
             let needs = native.level;
             let has = self.level;
             return Some(format!(
-                "the engine needs an x86-64-v{needs} processor, this machine has x86-64-v{has}"
+                "the engine needs an x86-64-v{needs} processor, but the peer has x86-64-v{has}"
             ));
         }
         native
@@ -65,7 +65,7 @@ impl Machine {
             return None;
         }
         let shown = untrusted_text(name, NAME);
-        let lacking = format!("the engine needs {shown}, which this machine's {library} lacks");
+        let lacking = format!("the engine needs {shown}, which the peer's {library} lacks");
         let Some((family, wanted)) = numbered(name) else {
             return Some(lacking);
         };
@@ -77,7 +77,7 @@ impl Machine {
             // A library for another word size starts with another version, so a missing older version is not a lack.
             Some((numbers, _)) if wanted <= numbers => None,
             Some((_, highest)) => Some(format!(
-                "the engine needs {shown}, this machine has {highest} ({library})"
+                "the engine needs {shown}, but the peer has {highest} ({library})"
             )),
             None => Some(lacking),
         }

@@ -231,7 +231,7 @@ fn this_machine_can_run_its_own_programs_and_none_of_a_later_one() {
         })
         .unwrap();
     assert!(
-        lack.starts_with("the engine needs GLIBC_2.999, this machine has GLIBC_2."),
+        lack.starts_with("the engine needs GLIBC_2.999, but the peer has GLIBC_2."),
         "{lack}"
     );
     let unnumbered = Version {

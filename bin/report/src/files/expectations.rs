@@ -6,18 +6,21 @@
 //!
 //! A new list replaces what the file has, but loses nothing about tests that did not run to their end.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
 use flotilla_messages::{Cases, Event, EventKind, Outcome, Reporter, RunEnd, TestName, TestReport};
-use flotilla_suites::expectations::plain::ListLines;
-use flotilla_suites::expectations::plain::{name_in, with_new_outcomes, written};
+use flotilla_suites::expectations::plain::{ListLines, name_in, with_new_outcomes, written};
 use flotilla_suites::{ListedEntry, ListedTest, TestPart, listed_key};
 
-use super::ReportFile;
+use super::{ReportFile, outlook};
 use crate::context::Context;
-use crate::format::clause;
+use crate::format::{clause, counted};
+
+/// The first line of a new list.
+const HEADING: &str = "# Tests that did not pass, written by runner --write-expectations.";
 
 /// Finds tests in the tree by their full names, with the entries of the known list that match them.
 pub type FindListed = dyn Fn(&BTreeSet<String>) -> BTreeMap<String, ListedTest>;
@@ -31,6 +34,10 @@ pub struct Expectations {
     /// The full names of the tests that skipped themselves.
     skipped: BTreeSet<String>,
     tests: BTreeMap<String, BTreeMap<TestPart, Ended>>,
+    /// The number of unexpected outcomes that are not written, since the list skips their tests.
+    skipped_by_list: Cell<u64>,
+    /// Whether later files of `--expectations` override the list.
+    is_overridden: bool,
 }
 
 /// What the file of a list has before the run.
@@ -61,6 +68,14 @@ impl OldList {
             is_narrowed,
         }
     }
+
+    /// Whether the file is known to be a list, and not a test that was named by mistake.
+    pub fn is_list(&self) -> bool {
+        match self {
+            Self::Updated(_) => true,
+            Self::Replaced { text, .. } => text.starts_with(HEADING),
+        }
+    }
 }
 
 /// How a test ended in one variant and mode.
@@ -89,6 +104,17 @@ impl Expectations {
             cases,
             skipped: BTreeSet::new(),
             tests: BTreeMap::new(),
+            skipped_by_list: Cell::default(),
+            is_overridden: false,
+        }
+    }
+
+    /// Sets whether later files of `--expectations` override the list, so that nothing can be promised of the next run.
+    #[must_use]
+    pub fn overridden(self, is_overridden: bool) -> Self {
+        Self {
+            is_overridden,
+            ..self
         }
     }
 
@@ -154,6 +180,34 @@ impl Expectations {
         }
     }
 
+    /// Says what was written, and what that means for the next run.
+    fn result(&self, end: &RunEnd) -> String {
+        let path = self.file.path().display();
+        let tests_with = |has: fn(&Ended) -> bool| {
+            let tests = self.tests.values().filter(|parts| parts.values().any(has));
+            counted(tests.count(), "test")
+        };
+        let outlook = if self.is_overridden {
+            "may not be green, as later files of --expectations override this one".into()
+        } else {
+            outlook(end, self.skipped_by_list.get())
+        };
+        match self.old {
+            OldList::Updated(_) => {
+                let tests = tests_with(|ended| ended.is_unexpected);
+                format!(
+                    "updated {path} for {tests} with an unexpected outcome; a new run {outlook}"
+                )
+            }
+            OldList::Replaced { .. } => {
+                format!(
+                    "wrote {} to {path}; a new run with --expectations {path} {outlook}",
+                    tests_with(Ended::is_notable)
+                )
+            }
+        }
+    }
+
     /// Returns the lines of an old list that a complete run does not replace.
     fn about_others(&self, old: &str, is_narrowed: bool) -> Vec<String> {
         let Some(mut lines) = ListLines::read(old) else {
@@ -181,8 +235,7 @@ impl Expectations {
     }
 
     fn new_list(&self, is_complete: bool) -> Vec<String> {
-        let mut lines =
-            vec!["# Tests that did not pass, written by runner --write-expectations.".to_owned()];
+        let mut lines = vec![HEADING.to_owned()];
         if !is_complete {
             lines.push(
                 "# The run ended early or left suites out, so this list may be incomplete."
@@ -234,6 +287,7 @@ impl Expectations {
                     .collect();
                 // --run-skipped has run it. The list goes on to skip it.
                 if covering.iter().any(|entry| entry.skips) {
+                    self.skipped_by_list.update(|count| count + 1);
                     continue;
                 }
                 // An existing line is rewritten only if that says nothing wrong about other runs. That holds for a line that
@@ -376,7 +430,10 @@ impl Reporter for Expectations {
         match &event.kind {
             EventKind::Finished(report) => self.add(report),
             EventKind::RunFinished(end) => match self.text(end) {
-                Some(text) => self.file.write_or_warn(&text),
+                Some(text) => match self.file.write(&text) {
+                    Ok(()) => notice!("runner: {}", self.result(end)),
+                    Err(error) => notice!("runner: {error}"),
+                },
                 None => notice!(
                     "runner: the run is incomplete, so the list of --write-expectations stays as it is; to update it \
                      with what has run, name it with --expectations too"

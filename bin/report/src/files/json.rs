@@ -1,4 +1,4 @@
-//! `--json-test-results`: the file of V8 13.8, an object with the runs that failed, the slowest and the largest ones
+//! `--json-report`: the file of V8 13.8, an object with the runs that failed, the slowest and the largest ones
 //! (testproc/util.py: `base_test_record`; testproc/indicators.py: `JsonTestProgressIndicator`).
 //!
 //! Programs that read the files of older versions of V8 find the fields that they need. Fields of our own tell what V8's
@@ -575,6 +575,7 @@ mod tests {
             name,
             variant,
             detail,
+            is_only_variant: false,
         }
     }
 

@@ -1,4 +1,4 @@
-//! `--junitout`: JUnit XML with every test, also those that did not run.
+//! `--junit`: JUnit XML with every test, also those that did not run.
 
 use std::sync::Arc;
 use std::time::Duration;

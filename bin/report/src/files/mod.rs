@@ -22,9 +22,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use flotilla_messages::RunEnd;
 use flotilla_os::files::{is_device, is_pipe, private_options, private_permissions};
-use flotilla_os::stdio::{open_pipe_if_read, standard_stream, wait_for_room, write_to_pipe};
+use flotilla_os::stdio::{
+    names_stream, open_pipe_if_read, standard_stream, wait_for_room, write_to_pipe,
+};
 use flotilla_os::{ReadRoot, WriteRoot};
+use flotilla_suites::{default_test_root, has_suite, is_google_test, suite_of_file};
+
+use crate::format::counted;
+use crate::printable::on_one_line;
 
 /// The files of all reports of a run: each has its own, and the run's exit code depends on whether all were written.
 #[derive(Debug, Default)]
@@ -32,6 +39,8 @@ pub struct ReportFiles {
     /// The path of each report, as it was named and with all links followed.
     taken: Vec<(PathBuf, PathBuf)>,
     root: ReadRoot,
+    /// The files that the run reads, with all links followed.
+    inputs: Vec<PathBuf>,
     delivery: Arc<Delivery>,
 }
 
@@ -44,11 +53,52 @@ impl ReportFiles {
         }
     }
 
+    /// Keeps reports from overwriting these files, which are relative to the root.
+    #[must_use]
+    pub fn keeping(mut self, inputs: impl IntoIterator<Item = PathBuf>) -> Self {
+        self.inputs.extend(
+            inputs
+                .into_iter()
+                .flat_map(|path| self.root.join(path).canonicalize()),
+        );
+        self
+    }
+
+    /// Fails if a report would destroy what the user has written or built. An option whose value is forgotten takes the
+    /// first of TESTS for it.
+    fn refuse_own_file(&self, path: &Path) -> Result<(), ReportError> {
+        if names_stream(path) {
+            return Ok(());
+        }
+        let name = path.to_str().filter(|name| !name.contains('/'));
+        let what = if name
+            .is_some_and(|name| has_suite(&self.root.join(default_test_root(&self.root)), name))
+        {
+            "a suite, and the option needs a file name".into()
+        } else if let Some(suite) = suite_of_file(path) {
+            format!("a file of the suite {suite}; name another file, or remove it first")
+        } else if self.inputs.contains(&followed(path)) || is_google_test(path) {
+            "an input of the tests".into()
+        } else {
+            return Ok(());
+        };
+        Err(ReportError::OwnFile(path.to_owned(), what))
+    }
+
     /// Takes the file of a report that is written at the run's end.
     ///
     /// # Errors
-    /// [`ReportError`] if another report goes to the same file, or the file cannot be written.
+    /// [`ReportError`] if another report goes to the same file, or the file belongs to a suite or cannot be written.
     pub fn file(&mut self, path: &Path) -> Result<ReportFile, ReportError> {
+        self.refuse_own_file(path)?;
+        self.list(path)
+    }
+
+    /// As [`Self::file`], for a list of expectations, which may lie among the tests that it is about.
+    ///
+    /// # Errors
+    /// As for [`Self::file`].
+    pub fn list(&mut self, path: &Path) -> Result<ReportFile, ReportError> {
         self.take(path)?;
         ReportFile::delivered(path, Arc::clone(&self.delivery))
     }
@@ -68,6 +118,7 @@ impl ReportFiles {
         append: bool,
         mut options: OpenOptions,
     ) -> Result<ReportLog, ReportError> {
+        self.refuse_own_file(path)?;
         self.take(path)?;
         let mut open = || match standard_stream(path)? {
             Some(stream) => Ok(stream),
@@ -176,6 +227,24 @@ impl ReportFiles {
         }
         self.taken.push((path.to_owned(), new));
         Ok(())
+    }
+}
+
+/// Says whether a run would pass after files were updated, if its tests ended as in this one. `unmended` is the number
+/// of tests that would still count against it.
+fn outlook(end: &RunEnd, unmended: u64) -> String {
+    if unmended > 0 {
+        format!(
+            "would not be green: this does not mend {}",
+            counted(unmended, "test")
+        )
+    } else if let Some(gaps) = end.conclusion().incomplete_because() {
+        format!(
+            "may not be green, as this one is incomplete: {}",
+            on_one_line(&gaps)
+        )
+    } else {
+        "would be green".into()
     }
 }
 
@@ -292,6 +361,9 @@ pub enum ReportError {
         /// ... and for the second one.
         second: PathBuf,
     },
+    /// The file is what the text says, and no report.
+    #[error("will not write to '{}': it is {}", .0.display(), .1)]
+    OwnFile(PathBuf, String),
     /// The file of `--write-expectations` is one of `--expectations`, in another form than the list that is written.
     #[error(
         "cannot write a plain list to {}: --expectations would read it in another format; choose another \
@@ -414,6 +486,18 @@ impl ReportFile {
         {
             // If this fails, so does writing the report, which says why.
             let _ = fs::write(path, "");
+        }
+    }
+
+    /// Returns the file's path, as it was named.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Tells the user that the file was written, unless it is a stream that has shown that itself.
+    pub fn announce(&self) {
+        if matches!(self.target, Target::Replaced(_)) {
+            notice!("runner: wrote {}", self.path.display());
         }
     }
 

@@ -1,4 +1,4 @@
-//! `--regenerate-expected-files`: writes the output of tests to the files it is compared with.
+//! `--update`: writes the output of tests to the files it is compared with.
 //!
 //! As in V8, unexpected output replaces the content of the file. Unlike V8, a file is written only if the test passes
 //! with it and all runs of the test agree, the comments at its head are kept, `%` is doubled in templates, and the
@@ -12,12 +12,12 @@ use std::sync::Arc;
 
 use flotilla_judge::{judge, node};
 use flotilla_messages::{
-    Arg, Event, EventKind, Judge, NodeJudge, NodeTemplate, Outcome, Output, Reporter, Stream,
-    TestCase, TestReport,
+    Arg, Event, EventKind, Judge, NodeJudge, NodeTemplate, Outcome, Output, Reporter, RunEnd,
+    Stream, TestCase, TestReport,
 };
 use flotilla_os::WriteRoot;
 
-use super::{Delivery, ReportError, ReportFiles, followed, is_protected, replace};
+use super::{Delivery, ReportError, ReportFiles, followed, is_protected, outlook, replace};
 use crate::console::Console;
 use crate::context::Context;
 use crate::format::counted;
@@ -35,6 +35,8 @@ pub struct Regenerate {
     left: Vec<String>,
     /// The files that could not be read, and cannot be written either.
     refused: BTreeMap<PathBuf, ReportError>,
+    /// The number of unexpected outcomes that the new content of each file would mend.
+    mended: BTreeMap<PathBuf, u64>,
 }
 
 /// What the runs of its tests say about a file.
@@ -80,6 +82,7 @@ impl Regenerate {
             files: BTreeMap::new(),
             left: Vec::new(),
             refused: BTreeMap::new(),
+            mended: BTreeMap::new(),
         }
     }
 
@@ -102,6 +105,8 @@ impl Regenerate {
             return;
         };
         let path = PathBuf::from(file.resolve(&self.context.root));
+        let mut is_mended = !report.as_expected;
+        let left_before = self.left.len();
         for attempt in report.attempts() {
             let (Some(case), Some(output)) = (&attempt.case, &attempt.output) else {
                 // The test did not run, perhaps because the file is none.
@@ -135,7 +140,10 @@ impl Regenerate {
                             self.leave(&report.name, FAILS);
                             continue;
                         }
-                        Update::None => continue,
+                        Update::None => {
+                            is_mended = false;
+                            continue;
+                        }
                         Update::New(new) => Wanted::New(new),
                         Update::Left(reason) => {
                             self.leave(&report.name, &reason);
@@ -159,6 +167,9 @@ impl Regenerate {
                 }
             }
         }
+        if is_mended && self.left.len() == left_before {
+            *self.mended.entry(path).or_default() += 1;
+        }
     }
 
     fn leave(&mut self, name: &impl std::fmt::Display, reason: &str) {
@@ -173,7 +184,7 @@ impl Regenerate {
         notice!("runner: {error}");
     }
 
-    fn write(&mut self) {
+    fn write(&mut self, end: &RunEnd) {
         for line in std::mem::take(&mut self.left) {
             self.console.line(&line);
         }
@@ -181,12 +192,21 @@ impl Regenerate {
             self.refuse(&error);
         }
         let mut changed = 0;
+        let counts = &end.summary.counts;
+        let mut unmended = counts.unexpected
+            + if end.summary.flaky_fails {
+                counts.flaky
+            } else {
+                0
+            };
         for (path, wanted) in std::mem::take(&mut self.files) {
             let Wanted::New(new) = wanted else { continue };
             let verb = if path.exists() { "Updated" } else { "Created" };
             match write_expected(self.root_of(&path), &path, &new) {
                 Ok(()) => {
                     changed += 1;
+                    unmended =
+                        unmended.saturating_sub(self.mended.remove(&path).unwrap_or_default());
                     let shown = path.strip_prefix(&self.context.root).unwrap_or(&path);
                     self.console.line(&format!("{verb} {}", shown.display()));
                 }
@@ -199,6 +219,8 @@ impl Regenerate {
             self.console
                 .line(&format!("{} changed.", counted(changed, "expected file")));
         }
+        self.console
+            .line(&format!("A new run {}.", outlook(end, unmended)));
     }
 }
 
@@ -206,7 +228,7 @@ impl Reporter for Regenerate {
     fn event(&mut self, event: &Event) {
         match &event.kind {
             EventKind::Finished(report) => self.note(report),
-            EventKind::RunFinished(_) => self.write(),
+            EventKind::RunFinished(end) => self.write(end),
             _ => {}
         }
     }

@@ -357,6 +357,7 @@ mod tests {
             name: "d/n".into(),
             variant: "default".into(),
             detail: Some("strict".into()),
+            is_only_variant: false,
         };
         let output = Output {
             duration: Duration::from_millis(1250),

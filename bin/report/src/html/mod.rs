@@ -21,7 +21,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::conformance::{Score, Scorer, Scores};
+use crate::conformance::{Score, Scorer, Scores, directories, editions, features};
 use crate::context::Context;
 use crate::format::{counted, sentence};
 use crate::printable::{on_one_line, printable};
@@ -90,6 +90,9 @@ impl HtmlReport {
     /// Returns the HTML file; `None` before the run's last event. `cases` names the tests without a verdict.
     pub fn file(mut self, cases: &dyn Cases, about: AboutRun) -> Option<String> {
         let (end, elapsed) = self.end?;
+        if let Some(scorer) = &mut self.scorer {
+            scorer.note_skipped(cases);
+        }
         let tracks = self.timeline.tracks();
         add_others(&mut self.tests, &end, &tracks, cases);
         let mut rows = PageRows::new(self.tests);
@@ -336,21 +339,15 @@ fn builds(header: &RunHeader) -> impl Iterator<Item = (&'static str, String)> {
 }
 
 fn conformance(scores: &Scores) -> Option<Value> {
-    let row = |name: &str, score: &Score| json!({"name": shown(name), "passed": score.passed, "files": score.tests, "percent": score.percent()});
-    let rows = |scores: &BTreeMap<String, Score>| {
-        Value::from_iter(scores.iter().map(|(name, score)| row(name, score)))
-    };
+    let row = |(name, score): (String, Score)| json!({"name": shown(&name), "passed": score.passed, "files": score.tests, "percent": score.percent()});
+    let rows = |rows: Vec<(String, Score)>| Value::from_iter(rows.into_iter().map(row));
     let total = Some(scores.total()).filter(|total| total.tests > 0)?;
-    let editions: Value = scores
-        .editions()
-        .iter()
-        .map(|(edition, score)| row(&edition.to_string(), score))
-        .collect();
-    let areas = rows(&scores.areas(2));
-    let features = rows(scores.features());
-    Some(
-        json!({"total": row("all", &total), "areas": areas, "editions": editions, "features": features}),
-    )
+    Some(json!({
+        "total": row(("all".into(), total)),
+        "areas": rows(directories(scores, 2)),
+        "editions": rows(editions(scores)),
+        "features": rows(features(scores)),
+    }))
 }
 
 /// The most bytes of a stream, and characters of another text, so that no test uses up the budget of all.
@@ -494,7 +491,12 @@ impl PageRows {
         rows.text("");
         tests.sort_by(|one, other| one.name.cmp(&other.name));
         for test in tests {
-            let name = rows.name(&test.name.path(), &test.name.variation());
+            let variation = if test.name.omits_variant() {
+                String::new()
+            } else {
+                test.name.variation()
+            };
+            let name = rows.name(&test.name.path(), &variation);
             let index = rows.add(name, [test.category, test.verdict, &test.message]);
             rows.by_id.extend(test.id.map(|id| (id, index)));
         }

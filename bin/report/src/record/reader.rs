@@ -8,10 +8,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 use flotilla_messages::{
-    CaseId, Cases, Entry, Event, EventKind, Moment, Progress, RunEnd, RunHeader, RunStatus,
+    CaseId, Cases, Entry, Event, EventKind, Labels, Moment, Progress, RunEnd, RunHeader, RunStatus,
     SkippedTest, TestCase, TestName, Unrunnable,
 };
-use flotilla_suites::Labels;
 
 use super::RecordError;
 use super::form::run::{EndForm, MINOR_VERSION, RunBrief, RunInfo, StartForm};

@@ -13,8 +13,9 @@ use std::sync::mpsc::{self, Receiver, Sender, SyncSender, TrySendError};
 use std::thread::{self, JoinHandle, Thread};
 use std::time::{Duration, SystemTime};
 
-use flotilla_messages::{CaseId, Cases, Event, EventKind, Reporter, RunEnd, RunStats, TestReport};
-use flotilla_suites::Labels;
+use flotilla_messages::{
+    CaseId, Cases, Event, EventKind, Labels, Reporter, RunEnd, RunStats, TestReport,
+};
 use tokio::sync::oneshot;
 
 use super::RecordError;

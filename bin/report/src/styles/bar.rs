@@ -339,6 +339,7 @@ mod tests {
             name: name.into(),
             variant: variant.into(),
             detail: None,
+            is_only_variant: false,
         };
         RunningTest {
             name,

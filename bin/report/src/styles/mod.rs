@@ -127,7 +127,7 @@ pub fn stop_announcement(reason: StopReason) -> &'static str {
         StopReason::TotalTimeout => "Total timeout reached (--total-timeout-sec): stopping tests.",
         // The option is not named: --until-fail stops there as well.
         StopReason::TooManyFailures(1) => "Stopping after the first failure.",
-        StopReason::TooManyFailures(_) => "Too many failures, exiting (--exit-after-n-failures).",
+        StopReason::TooManyFailures(_) => "Too many failures, exiting (--max-fail).",
         StopReason::EngineChanged => {
             "The engine has changed: stopping tests (--changing-inputs=allow goes on)."
         }
@@ -271,6 +271,7 @@ mod tests {
             name: name.into(),
             variant: "default".into(),
             detail: None,
+            is_only_variant: false,
         };
         RunningTest {
             name,

@@ -156,6 +156,7 @@ fn header() -> RunHeader {
     RunHeader {
         flaky_fails: false,
         local_only: None,
+        name_part: None,
         builds: vec![BuildHeader {
             build_dir: Some("out/build".into()),
             detected: vec!["asan".into(), "is_debug".into()],
@@ -240,6 +241,7 @@ fn test_name(name: &str) -> TestName {
         name: name.into(),
         variant: "default".into(),
         detail: None,
+        is_only_variant: false,
     }
 }
 

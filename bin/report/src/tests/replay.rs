@@ -274,7 +274,7 @@ prop_compose! {
         outcome in select(&Outcome::ALL), place in place(), queued in duration(), transfer in duration(),
         case in weighted(0.9, case().boxed()), output in weighted(0.9, output().boxed()),
     ) -> TestReport {
-        let name = TestName { suite, name, variant, detail };
+        let name = TestName { suite, name, variant, detail, is_only_variant: false };
         TestReport {
 test: CaseId(test),
 case: case.map(|case| TestCase { name: name.clone(), id: id.clone(), ..case }),

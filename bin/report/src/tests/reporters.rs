@@ -106,6 +106,7 @@ impl Cases for Known {
                 id: name.path(),
                 name,
                 skip,
+                labels: None,
             }
         }))
     }

@@ -9,9 +9,9 @@ use flotilla_messages::{
 use flotilla_suites::Provenance;
 use serde::Serialize;
 
-use super::trail::MachineParts;
-use super::trail::{TimeSpent, TrailStep, Trails};
+use super::trail::{MachineParts, TimeSpent, TrailStep, Trails};
 use super::{Sheet, machine, time};
+use crate::format::clause;
 
 const SKIPPED: &str = "SKIPPED";
 const NO_VERDICT: &str = "NO VERDICT";
@@ -421,7 +421,11 @@ impl Finding {
             sheet.rows("changed", self.past.changes());
         }
         sheet.rows("changed", self.changed_inputs.clone());
-        sheet.rows("where", self.placements.iter().map(TrailStep::to_string));
+        // The headline of a verdict names its machine.
+        if self.showing.verdict == NO_VERDICT || !self.placements.iter().all(|step| step.is_obvious)
+        {
+            sheet.rows("where", self.placements.iter().map(TrailStep::to_string));
+        }
         sheet.rows(
             "differs",
             self.differs_on
@@ -579,8 +583,16 @@ impl TurningPoint {
             (Some(old), Some(new)) => format!(": commits {old:.10}..{new:.10}"),
             _ => String::new(),
         };
+        // Another machine may be the cause.
+        let [now_on, before_on] = [since, before].map(|one| {
+            clause(
+                " on ",
+                (since.peer != before.peer).then(|| machine(one.peer.as_ref())),
+                "",
+            )
+        });
         format!(
-            "{} since run {}, {} in run {}{cause}",
+            "{} since run {}{now_on}, {} in run {}{before_on}{cause}",
             since.verdict, since.run, before.verdict, before.run
         )
     }

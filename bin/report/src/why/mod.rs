@@ -182,7 +182,7 @@ impl TestAnswer {
         if let Some(machines) = &self.machines
             && self.results.iter().any(Finding::was_to_run)
         {
-            machines.write_briefly(sheet);
+            machines.write_unused(sheet);
         }
     }
 }

@@ -38,6 +38,9 @@ pub struct TrailStep {
     /// When the test was listed.
     #[serde(skip)]
     listed: f64,
+    /// Whether it was simply its turn, on the only machine.
+    #[serde(skip)]
+    pub is_obvious: bool,
 }
 
 /// The parts of the time from the run's start to a test's verdict.
@@ -107,13 +110,15 @@ impl Trails {
         let peers = match present {
             None => "",
             Some(0) => "; no peer was ready then",
-            Some(_) => "; peers were available, but this machine had capacity",
+            Some(_) => "; peers were taking tests too",
         };
         TrailStep {
             at,
             peer: place.peer().map(String::from),
             attempt: *attempt,
             cause: why.word(),
+            is_obvious: self.machines.present().is_none()
+                && matches!(why, Why::Next { .. } | Why::Share { .. }),
             reason: format!("{why}{peers}"),
             listed: self.listings.get(listing).map_or(at, |(_, at)| *at),
         }
@@ -174,34 +179,26 @@ impl fmt::Display for TrailStep {
 }
 
 /// Formats as `listed 2 ms, waiting 1.20 s (96%), queued 1 ms, run 40 ms`: the largest part has its share.
+/// Parts below a millisecond are left out.
 impl fmt::Display for TimeSpent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let parts = [
-            ("listed", self.listed, true),
-            ("inputs sent", self.inputs, false),
-            ("waiting", self.waiting, true),
-            ("earlier placements", self.earlier_placements, false),
-            ("queued", self.queued, true),
-            ("sent", self.sent, false),
-            ("run", self.run, true),
-            // A peer's judging is part of `sent`.
-            (
-                "judged",
-                if self.judged < 0.001 {
-                    0.0
-                } else {
-                    self.judged
-                },
-                self.sent == 0.0,
-            ),
+            ("listed", self.listed),
+            ("inputs sent", self.inputs),
+            ("waiting", self.waiting),
+            ("earlier placements", self.earlier_placements),
+            ("queued", self.queued),
+            ("sent", self.sent),
+            ("run", self.run),
+            ("judged", self.judged),
         ];
-        let times = parts.map(|(_, secs, _)| secs);
+        let times = parts.map(|(_, secs)| secs);
         let all = times.iter().sum::<f64>();
         let most = times.into_iter().fold(f64::MIN_POSITIVE, f64::max);
         let shown = parts
             .into_iter()
-            .filter(|(_, secs, always)| *always || *secs > 0.0)
-            .map(|(name, secs, _)| {
+            .filter(|(name, secs)| *name == "run" || *secs >= 0.001)
+            .map(|(name, secs)| {
                 let share = if secs >= most {
                     format!(" ({:.0}%)", 100.0 * secs / all)
                 } else {
@@ -430,18 +427,8 @@ impl MachineParts {
         })
     }
 
-    /// Adds what matters for a single test: which peers it could not have run on.
-    pub fn write_briefly(&self, sheet: &mut Sheet) {
-        sheet.rows(
-            "peers",
-            self.local_only
-                .iter()
-                .map(|_| "none (see runner why --peers)".into()),
-        );
-        self.write_unused(sheet);
-    }
-
-    fn write_unused(&self, sheet: &mut Sheet) {
+    /// Adds the peers that ran no test, and why.
+    pub fn write_unused(&self, sheet: &mut Sheet) {
         let unused = self
             .peers
             .iter()
@@ -561,7 +548,7 @@ mod tests {
             .iter()
             .map(|step| (step.listed, &*step.reason))
             .collect();
-        let room = "next heavy test; peers were available, but this machine had capacity";
+        let room = "next heavy test; peers were taking tests too";
         assert_eq!(
             steps,
             [

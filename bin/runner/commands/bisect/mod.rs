@@ -145,9 +145,7 @@ pub(super) fn main(words: Vec<OsString>) -> Result<ExitCode, CommandError> {
         .unwrap_or_else(|error| error.exit());
     let mut cli: Cli = from_matches(&matches);
     runner::start_logging();
-    let root = tree::locate(cli.root.as_deref(), cli.settings.test_root.is_some())?;
-    let settings = config::resolve(&mut cli, &root)?;
-    let root = tree::tree_root(&root, &cli, &settings)?;
+    let (root, settings) = tree::enter(&mut cli, &config::tell)?;
     if root.is_confined() {
         return Err(BisectError::Option(
             "--sandbox or --untrusted-tree: it runs the tree's build as you".into(),
@@ -366,7 +364,7 @@ impl Bisection {
     fn test(&mut self, runs: u32, ends_at_failure: bool) -> Result<Tested, BisectError> {
         let own = [
             format!("--random-seed-stress-count={runs}"),
-            format!("--exit-after-n-failures={}", u8::from(ends_at_failure)),
+            format!("--max-fail={}", u8::from(ends_at_failure)),
         ];
         // Results of old commits must not get into the history of today's.
         let constant = [
@@ -374,7 +372,7 @@ impl Bisection {
             "--no-github",
             "--no-report-files",
             "--stacks=0",
-            "--rerun-failures-count=0",
+            "--retries=0",
             "--events=-",
             "--",
         ];

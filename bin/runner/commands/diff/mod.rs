@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fmt::Display;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{Command, CommandFactory, Parser};
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
@@ -23,7 +23,7 @@ pub use results::{NamedTest, Results, ResultsError, Seen, Telling};
 pub(crate) const INCOMPLETE: ExitCode = ExitCode::Interrupted;
 
 options! {
-    /// Compares the results of two runs: files written by --json-test-results, or by any version of V8's own runner.
+    /// Compares the results of two runs: files written by --json-report, or by any version of V8's own runner.
     #[derive(Debug, Parser)]
     #[command(
         name = "runner diff",
@@ -39,11 +39,12 @@ options! {
                       3  no newly failing tests were seen, but a run is incomplete, or the runs selected different tests"
     )]
     pub(crate) struct Diff {
-        /// Results of the earlier run.
-        [path] old: PathBuf,
+        /// Results of the earlier run [default: the last two recorded runs, as runner runs diff].
+        [path] #[arg(requires = "new")]
+        old: Option<PathBuf>,
 
         /// Results of the later run.
-        [path] new: PathBuf,
+        [path] new: Option<PathBuf>,
 
         /// Print a JSON object instead of text.
         [harmless] #[arg(long)]
@@ -58,15 +59,15 @@ pub fn command() -> Command {
 
 /// Runs the command; the first of `words` is `diff`. Returns the exit code.
 pub fn main(words: Vec<OsString>) -> ExitCode {
-    let diff = Diff::parse_from(words);
-    match compare(&diff) {
+    let diff = Diff::parse_from(&words);
+    let (Some(old), Some(new)) = (&diff.old, &diff.new) else {
+        return super::run([&["runs".into()], &words[..]].concat());
+    };
+    match compare(old, new, diff.json) {
         Ok(code) => code,
         Err(error) => {
             notice!("runner: {error}");
-            if [&diff.old, &diff.new]
-                .iter()
-                .any(|path| is_run(path.as_os_str()))
-            {
+            if [old, new].iter().any(|path| is_run(path.as_os_str())) {
                 notice!("runner: to compare recorded runs, use 'runner runs diff'");
             }
             ExitCode::Usage
@@ -74,12 +75,8 @@ pub fn main(words: Vec<OsString>) -> ExitCode {
     }
 }
 
-fn compare(diff: &Diff) -> Result<ExitCode, ResultsError> {
-    Ok(print(
-        &Results::read(&diff.old)?,
-        &Results::read(&diff.new)?,
-        diff.json,
-    ))
+fn compare(old: &Path, new: &Path, json: bool) -> Result<ExitCode, ResultsError> {
+    Ok(print(&Results::read(old)?, &Results::read(new)?, json))
 }
 
 /// Prints the difference between two runs, as text or as JSON. Returns the exit code.

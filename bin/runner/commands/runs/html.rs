@@ -11,7 +11,7 @@ use flotilla_report::{
     self, AboutRun, Context, HtmlReport, PageChange, PageChanges, Scorer, Timeline,
 };
 
-use super::{RecordPlace, title, write_file};
+use super::{RecordPlace, default_output, title, write_file};
 use crate::runner::commands::CommandError;
 use crate::runner::commands::diff::{ChangedTest, Difference, NamedTest, Results, Seen};
 
@@ -24,9 +24,9 @@ options! {
         /// The run: its number, last, last~N, an exported run, or an event log.
         [path] #[arg(default_value_t)]
         run: RunRef,
-        /// The file to write. It is self-contained and works offline.
+        /// The file to write. It is self-contained and works offline [default: run-N.html].
         [path] #[arg(long, value_name = "FILE")]
-        html: PathBuf,
+        html: Option<PathBuf>,
         /// Open the report in a browser.
         [program] #[arg(long)]
         open: bool,
@@ -40,13 +40,13 @@ options! {
 
 options! {
     #[derive(Debug, Args)]
-    #[command(allow_missing_positional = true)]
+
     pub struct TraceArgs {
         /// The run: its number, last, last~N, an exported run, or an event log.
         [path] #[arg(default_value_t)]
         run: RunRef,
-        /// The file to write, such as trace.json, for ui.perfetto.dev or chrome://tracing.
-        [path] file: PathBuf,
+        /// The file to write, for ui.perfetto.dev or chrome://tracing [default: run-N.trace.json].
+        [path] file: Option<PathBuf>,
     }
 }
 
@@ -60,10 +60,14 @@ pub fn report(place: &RecordPlace, args: &ReportArgs) -> Result<ExitCode, Comman
         .transpose()?;
     // A log from a file has no runs before it, and needs no tree.
     let store = reader.number().map(|_| place.store()).transpose()?;
+    let path = args
+        .html
+        .clone()
+        .unwrap_or_else(|| default_output(&reader, "html"));
     let html = page(reader, against, store.as_ref())?;
-    let code = write_file(&args.html, |file| file.write(html.as_bytes()))?;
+    let code = write_file(&path, |file| file.write(html.as_bytes()))?;
     if args.open && code == ExitCode::Success {
-        open_in_browser(&args.html);
+        open_in_browser(&path);
     }
     Ok(code)
 }
@@ -121,11 +125,12 @@ pub fn page(
 
 /// Writes the trace of a run.
 pub fn trace(place: &RecordPlace, args: &TraceArgs) -> Result<ExitCode, CommandError> {
-    let mut reader = place.open(&args.run)?;
+    let (mut reader, path) =
+        place.open_with_output(&args.run, args.file.as_deref(), "trace.json")?;
     let mut timeline = timeline(&reader);
     reader.play(&mut |event| timeline.event(event))?;
     warn_if_unfinished(&reader);
-    write_file(&args.file, |file| {
+    write_file(&path, |file| {
         file.write(flotilla_report::trace(&timeline.tracks()).as_bytes())
     })
 }

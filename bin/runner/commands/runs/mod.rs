@@ -30,6 +30,7 @@ use crate::runner::commands::diff::{self, Results};
 use crate::runner::config::settings::Settings;
 use crate::runner::error::AppError;
 use crate::runner::session::reporters::interrupted;
+use crate::runner::tree::locate::locate;
 use crate::runner::{config, tree};
 
 const AFTER_HELP: &str = "\
@@ -50,7 +51,7 @@ Exit codes:
 #[command(about = "Lists, replays, compares and exchanges recorded runs")]
 struct RunsCli {
     #[command(subcommand)]
-    command: RunsCommand,
+    command: Option<RunsCommand>,
     #[command(flatten)]
     place: RecordPlace,
 }
@@ -109,14 +110,14 @@ options! {
 
 options! {
     #[derive(Debug, Args)]
-    #[command(allow_missing_positional = true)]
+
     struct ExportArgs {
         /// The run: its number, last or last~N.
         [harmless] #[arg(default_value_t)]
         run: RunRef,
-        /// The file to write.
+        /// The file to write [default: run-N.zip].
         [path] #[arg(value_name = "FILE.zip")]
-        file: PathBuf,
+        file: Option<PathBuf>,
     }
 }
 
@@ -145,7 +146,7 @@ pub fn command() -> Command {
 /// Runs the command; the first of `words` is `runs`. Returns the exit code.
 pub fn main(words: Vec<OsString>) -> Result<ExitCode, CommandError> {
     let RunsCli { command, place } = from_matches(&command().get_matches_from(words));
-    match command {
+    match command.unwrap_or(RunsCommand::List(ListArgs { json: false })) {
         RunsCommand::List(args) => list(&place, &args),
         RunsCommand::Replay(args) => replay(&place, &args),
         RunsCommand::Report(args) => report(&place, &args),
@@ -172,7 +173,7 @@ fn compare(place: &RecordPlace, args: &DiffArgs) -> Result<ExitCode, CommandErro
 }
 
 fn export(place: &RecordPlace, args: &ExportArgs) -> Result<ExitCode, CommandError> {
-    let mut reader = place.open(&args.run)?;
+    let (mut reader, path) = place.open_with_output(&args.run, args.file.as_deref(), "zip")?;
     let number = reader
         .number()
         .ok_or_else(|| CommandError::NotRecorded(reader.name()))?;
@@ -181,7 +182,7 @@ fn export(place: &RecordPlace, args: &ExportArgs) -> Result<ExitCode, CommandErr
     let store = place.store()?;
     let zip = record::export(store.file(number)?, reader.least_size())
         .map_err(|error| RecordError::Read(store.path(number), error))?;
-    write_file(&args.file, |file| file.write_private(&zip))
+    write_file(&path, |file| file.write_private(&zip))
 }
 
 fn import(place: &RecordPlace, args: ImportArgs) -> Result<ExitCode, CommandError> {
@@ -269,20 +270,12 @@ impl RecordPlace {
 
     /// Whether there is no tree, so that only imported runs are found.
     fn lacks_tree(&self) -> bool {
-        matches!(
-            tree::locate(self.root.as_deref(), self.test_root.is_some()),
-            Err(AppError::NoRoot)
-        )
+        matches!(locate(&mut self.as_run()), Err(AppError::NoRoot))
     }
 
-    fn history(&self) -> Result<Option<PathBuf>, AppError> {
-        let root = match tree::locate(self.root.as_deref(), self.test_root.is_some()) {
-            Err(AppError::NoRoot) => {
-                return Ok(config::cache_directory().map(|dir| dir.join("imported")));
-            }
-            root => root?,
-        };
-        let mut cli = Cli {
+    /// Returns the command line of a run in this place.
+    fn as_run(&self) -> Cli {
+        Cli {
             root: self.root.clone(),
             no_config: self.no_config,
             profile: self.profile.clone(),
@@ -293,14 +286,35 @@ impl RecordPlace {
                 mode: self.mode.clone(),
                 ..Settings::default()
             },
-            ..Cli::parse_from(["runner"])
-        };
-        let settings = config::resolve(&mut cli, &root)?;
-        tree::history_file(
-            &self.builds,
-            &settings,
-            &*tree::tree_root(&root, &cli, &settings)?,
-        )
+            ..Cli::plain()
+        }
+    }
+
+    fn history(&self) -> Result<Option<PathBuf>, AppError> {
+        match tree::enter(&mut self.as_run(), &config::tell) {
+            Ok((root, settings)) => tree::history_file(&self.builds, &settings, &root),
+            Err(AppError::NoRoot) => Ok(config::cache_directory().map(|dir| dir.join("imported"))),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Opens the run of the arguments `[RUN] [FILE]`, and returns it with the file to write. A single argument that is
+    /// no recorded run is the file.
+    ///
+    /// # Errors
+    /// As for [`Self::open`].
+    pub fn open_with_output(
+        &self,
+        run: &RunRef,
+        file: Option<&Path>,
+        extension: &str,
+    ) -> Result<(RunReader, PathBuf), CommandError> {
+        if let (RunRef::File(path), None) = (run, file) {
+            return Ok((self.open(&RunRef::default())?, path.clone()));
+        }
+        let reader = self.open(run)?;
+        let path = file.map_or_else(|| default_output(&reader, extension), Path::to_path_buf);
+        Ok((reader, path))
     }
 
     /// Opens a run. A file needs no tree.
@@ -449,6 +463,11 @@ impl ListedRun {
     }
 }
 
+/// Returns the name of a file about a run, such as `run-12.html`.
+fn default_output(run: &RunReader, extension: &str) -> PathBuf {
+    format!("run{}.{extension}", format::clause("-", run.number(), "")).into()
+}
+
 /// Refuses an output file that was probably meant as something else: if FILE is forgotten, RUN takes its place.
 pub fn check_output(path: &Path) -> Result<(), AppError> {
     let reason = if path.as_os_str() == "-" {
@@ -468,12 +487,14 @@ pub fn check_output(path: &Path) -> Result<(), AppError> {
 /// Writes a file as the reports of a run are written: whole or not at all. Returns the exit code.
 pub fn write_file(
     path: &Path,
-    write: impl FnOnce(ReportFile) -> Result<(), ReportError>,
+    write: impl FnOnce(&ReportFile) -> Result<(), ReportError>,
 ) -> Result<ExitCode, CommandError> {
     check_output(path)?;
     let mut files = ReportFiles::default();
-    if let Err(error) = write(files.file(path)?) {
-        notice!("runner: {error}");
+    let file = files.file(path)?;
+    match write(&file) {
+        Ok(()) => file.announce(),
+        Err(error) => notice!("runner: {error}"),
     }
     Ok(delivered(&files, ExitCode::Success))
 }

@@ -57,27 +57,27 @@ options! {
         [harmless] #[arg(long, help_heading = heading::OUTPUT)]
         time: bool,
 
-        /// Number of slowest tests in --time and --json-test-results [default: 100].
+        /// Number of slowest tests in --time and --json-report [default: 100].
         [harmless] #[arg(long, value_name = "N", help_heading = heading::REPORTS)]
         slow_tests_cutoff: Option<usize>,
         /// Write results to this file as JSON, in V8's format.
-        [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
-        json_test_results: Option<PathBuf>,
+        [path] #[arg(long, visible_alias = "json-test-results", value_name = "FILE", help_heading = heading::REPORTS)]
+        json_report: Option<PathBuf>,
         /// Write a JUnit XML report to this file.
-        [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
-        junitout: Option<PathBuf>,
+        [path] #[arg(long, visible_alias = "junitout", value_name = "FILE", help_heading = heading::REPORTS)]
+        junit: Option<PathBuf>,
         /// Write results to this file as TAP.
         [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         logfile: Option<PathBuf>,
-        /// Name of the test suite in the JUnit report [default: v8tests].
+        /// Name of the test suite in the JUnit report [default: that of your project's directory, else v8tests].
         [harmless] #[arg(long, value_name = "NAME", help_heading = heading::REPORTS)]
         junittestsuite: Option<String>,
         /// Write a new list of the tests that did not pass to this file, for --expectations.
         [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         write_expectations: Option<PathBuf>,
-        /// Write results by area and edition, or by module, to this file, as JSON or Markdown.
+        /// Write the scores to this file: .md, .json, .html or .svg. Can be repeated.
         [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
-        conformance: Option<PathBuf>,
+        conformance: Vec<PathBuf>,
         /// Append a line for each verdict to this file.
         [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         ci_test_completion: Option<PathBuf>,
@@ -176,17 +176,17 @@ impl ReplayReporters {
 impl ReplayArgs {
     fn files(&self) -> impl Iterator<Item = &PathBuf> {
         [
-            &self.json_test_results,
-            &self.junitout,
+            &self.json_report,
+            &self.junit,
             &self.logfile,
             &self.write_expectations,
-            &self.conformance,
             &self.ci_test_completion,
             &self.flakiness_results,
             &self.log_test_schedule,
         ]
         .into_iter()
         .flatten()
+        .chain(&self.conformance)
     }
 
     /// Returns the options of a run that would give these reports.
@@ -198,8 +198,8 @@ impl ReplayArgs {
             explain: self.explain,
             time: self.time,
             slow_tests_cutoff: self.slow_tests_cutoff,
-            json_test_results: self.json_test_results.clone(),
-            junitout: self.junitout.clone(),
+            json_report: self.json_report.clone(),
+            junit: self.junit.clone(),
             logfile: self.logfile.clone(),
             junittestsuite: self.junittestsuite.clone(),
             no_github: self.no_github,
@@ -244,13 +244,8 @@ impl ReplayArgs {
         let recorded = reader.cases();
         let labels = Box::new(move |test| recorded.labels(test));
         if let Some(scorer) = Scorer::from_record(reader.info(), labels) {
-            let file = self
-                .conformance
-                .as_ref()
-                .map(|path| all.files.file(path))
-                .transpose()?;
-            all.add_conformance(scorer, file);
-        } else if self.conformance.is_some() {
+            all.add_conformance(scorer, &self.conformance)?;
+        } else if !self.conformance.is_empty() {
             return Err(AppError::NoConformance.into());
         }
         let first = std::mem::take(&mut all.list);
@@ -267,7 +262,7 @@ impl ReplayArgs {
             let old = OldList::replaced(path, context);
             // A replay has no tree in which tests could be found.
             let find = Box::new(|_: &_| BTreeMap::new());
-            let file = all.files.file(path)?;
+            let file = all.list_file(path, &old)?;
             all.add(Expectations::new(file, old, find, cases));
         }
         all.add_logs(false)?;

@@ -20,7 +20,7 @@ use flotilla_report::why::{MachinesAnswer, TestAnswer, some_of};
 use today::TodaysTree;
 
 use super::{from_matches, showing_only};
-use crate::runner::cli::Cli;
+use crate::runner::cli::{self, Cli};
 use crate::runner::commands::CommandError;
 use crate::runner::commands::runs::RecordPlace;
 use crate::runner::error::AppError;
@@ -49,6 +49,8 @@ const VISIBLE: &[&str] = option_ids!(WhyCommand: peers, json, run.root, run.sett
 
 const AFTER_HELP: &str = "\
 TEST is one test, named as for a run: mjsunit/array-sort, 'mjsunit/array-sort (stress)' or its path.
+Without TEST, the answer is about the first failure of the last run, or else about its machines.
+
 RUN is a run number from 'runner runs list', last, last~N or a file [default: the last run with TEST].
 
 Rules, flags and variants are read from the current tree, with the options of the run.
@@ -64,7 +66,7 @@ pub fn command() -> Command {
     showing_only(WhyCommand::command(), VISIBLE)
         .name("runner why")
         .bin_name("runner why")
-        .override_usage("runner why [OPTIONS] TEST [RUN]\n       runner why [OPTIONS] --peers [RUN]")
+        .override_usage("runner why [OPTIONS] [TEST [RUN]]\n       runner why [OPTIONS] --peers [RUN]")
         .about(
             "Explains why a test was skipped, where it ran, where the time went, and when it started failing",
         )
@@ -74,8 +76,17 @@ pub fn command() -> Command {
 /// Runs the command; the first of `words` is `why`.
 pub fn main(words: Vec<OsString>) -> Result<(), CommandError> {
     let given = command().get_matches_from(words);
-    let WhyCommand { peers, json, run } = from_matches(&given);
-    let place = from_matches(&given);
+    let WhyCommand {
+        mut peers,
+        json,
+        mut run,
+    } = from_matches(&given);
+    let place: RecordPlace = from_matches(&given);
+    if run.tests.is_empty() && !peers {
+        run.tests
+            .extend(records::first_failure(place.open(&RunRef::default())?).map(OsString::from));
+        peers = run.tests.is_empty();
+    }
     let Some((test, run @ ([] | [_]))) = run.tests.split_at_checked(usize::from(!peers)) else {
         command()
             .error(
@@ -267,6 +278,18 @@ fn asked_test(text: &str, names: &[String]) -> Result<AskedTest, AppError> {
         (None, Some(Ok((name, "")))) => name,
         (None, _) => text.to_owned(),
     };
+    // `array-join` means `mjsunit/array-join`, although other names contain it too.
+    let in_suite = Vec::from_iter(
+        names
+            .iter()
+            .filter(|name| name.split_once('/').is_some_and(|(_, rest)| rest == typed))
+            .cloned(),
+    );
+    let names = if in_suite.len() == 1 && !names.contains(&typed) {
+        &in_suite
+    } else {
+        names
+    };
     let path = match names {
         [one] => one.clone(),
         _ if names.is_empty() || names.contains(&typed) => typed,
@@ -339,7 +362,7 @@ fn cause_of_absence(
     if info.merged > 0 {
         return None;
     }
-    let cli = Cli::try_parse_from(info.argv.iter().map(|word| os_string(word)))
+    let cli = Cli::try_parse_from(cli::recorded(&info.argv))
         .inspect_err(|error| log::debug!("cannot parse the run's command line: {error}"))
         .ok()?;
     let selects = |texts: &[OsString]| tree.selects(texts, os_string(&info.cwd).into(), &test.path);

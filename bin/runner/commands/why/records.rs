@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use flotilla_history::{DatabaseError, HistoryReader, KeptTest};
+use flotilla_messages::name::typed;
 use flotilla_messages::nearest::nearest;
 use flotilla_messages::{Cases, EventKind};
 use flotilla_report::format::{command_line, date};
@@ -176,6 +177,16 @@ pub fn label(reader: &RunReader) -> RunLabel {
             RunState::Finished => None,
         },
     }
+}
+
+/// Returns the name of the first test of a run whose outcome was unexpected.
+pub fn first_failure(reader: RunReader) -> Option<String> {
+    reader.flatten().find_map(|event| match event.kind {
+        EventKind::Finished(report) if !report.as_expected => {
+            Some(typed(&report.name.path()).into_owned())
+        }
+        _ => None,
+    })
 }
 
 /// Returns the test of a run that may have been meant.

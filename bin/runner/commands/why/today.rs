@@ -11,15 +11,14 @@ use std::path::PathBuf;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, CommandFactory, Parser};
 use flotilla_report::format::command_line;
-use flotilla_report::record::{RunReader, os_string};
+use flotilla_report::record::RunReader;
 use flotilla_report::why::TreeAnswer;
 use flotilla_report::why::finding::AskedTest;
 use flotilla_suites::{Options, Products, Wanted};
 
 use crate::options::{Class, Declares, all};
 use crate::runner::cli::selection::PrintedNames;
-use crate::runner::cli::{Cli, heading, rerun_command};
-use crate::runner::config;
+use crate::runner::cli::{self, Cli, heading, rerun_command};
 use crate::runner::error::AppError;
 use crate::runner::tree::{self, left_out};
 
@@ -33,8 +32,8 @@ const OTHER_HEADINGS: [&str; 6] = [
     heading::OTHER_MACHINES,
 ];
 /// Further such options, and those that would hide the test, by their ids.
-const OTHER_OPTIONS: &[&str] = option_ids!(Cli: root, shard_count, shard_run, shuffle, choosing.test_list,
-    choosing.exclude, choosing.filter, settings.jobs, settings.max_heavy_tests, settings.exit_after_n_failures,
+const OTHER_OPTIONS: &[&str] = option_ids!(Cli: root, shard, control.fail_fast, shard_count, shard_run, shuffle, choosing.test_list,
+    choosing.exclude, choosing.filter, settings.jobs, settings.max_heavy_tests, settings.max_fail,
     settings.no_sorting, settings.order, control.changes,
     settings.total_timeout_sec, settings.changing_inputs, settings.max_output,
     settings.no_record, test262.conformance, test262.keep_compiled);
@@ -190,7 +189,7 @@ pub fn deciding_options(run: &RunReader) -> BTreeSet<String> {
 
 /// Returns the `wanted` ones among the options of a run that shape tests.
 fn options_of(run: &RunReader, wanted: &dyn Fn(&Arg) -> bool) -> Vec<RunOption> {
-    let argv = run.info().argv.iter().map(|word| os_string(word));
+    let argv = cli::recorded(&run.info().argv);
     let Ok(matches) = Cli::command().try_get_matches_from(argv) else {
         return Vec::new();
     };
@@ -216,13 +215,12 @@ fn options_of(run: &RunReader, wanted: &dyn Fn(&Arg) -> bool) -> Vec<RunOption> 
 fn open(mut cli: Cli, text: &str, may_run_commands: bool) -> Result<(Products, Options), AppError> {
     // As for --list, no engine is needed, and --untrusted-tree refuses commands.
     cli.list = true;
-    let root = tree::locate(cli.root.as_deref(), cli.settings.test_root.is_some())?;
     // Looking for the records has printed the notices.
-    let settings = config::resolve_telling(&mut cli, &root, &|_| ())?;
-    let root = tree::tree_root(&root, &cli, &settings)?;
+    let (root, settings) = tree::enter(&mut cli, &|_| ())?;
     let mut options = Options {
         tests: PrintedNames::selectors(&[text.to_owned()]),
         shard: None,
+        may_be_part: true,
         exclude: Vec::new(),
         ..tree::options_of_run(&cli, &settings, &root)?
     };

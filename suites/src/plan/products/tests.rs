@@ -263,6 +263,7 @@ fn runs_of_a_test_share_a_name() {
         name: "n".into(),
         variant: "v".into(),
         detail: detail.map(String::from),
+        is_only_variant: false,
     };
     let repeats = Repeats::Same(times(9));
     assert_eq!(repeats.shared_name(&name(Some("run 3 of 9"))), name(None));
@@ -304,7 +305,7 @@ fn skipped_tests_are_listed_once_whatever_the_number_of_variants() {
         (0, true, 1)
     );
     let skipped: Vec<SkippedTest> = products.skipped_tests().collect();
-    let [SkippedTest { name, id, skip }] = skipped.as_slice() else {
+    let [SkippedTest { name, id, skip, .. }] = skipped.as_slice() else {
         panic!("{skipped:?}")
     };
     assert_eq!(name.path(), "mjsunit/never");

@@ -17,6 +17,8 @@ fn every_kind_can_be_used() {
     for (kind, ..) in KINDS {
         let host = Host::named(kind).unwrap();
         assert_eq!(host.kind, *kind);
+        let copy = parse(&Host::text_of(kind).unwrap()).unwrap();
+        assert_eq!(copy.prelude, host.prelude, "{kind}");
         assert!(host.goal(&Frontmatter::default()).is_some());
     }
 }
@@ -265,7 +267,11 @@ fn shells_without_intl_skip_its_tests() {
             .unwrap()
             .refuses("intl402/a", &Frontmatter::default(), b"")
             .is_some();
-        assert_eq!(skips, ["builtin", "hermes", "qjs"].contains(kind), "{kind}");
+        assert_eq!(
+            skips,
+            ["builtin", "engine262", "hermes", "qjs"].contains(kind),
+            "{kind}"
+        );
     }
 }
 
@@ -278,24 +284,22 @@ fn hermes_gets_its_test_methods() {
 
 #[test]
 fn shells_are_known_by_the_beginning_of_their_names() {
-    let kind = |shell: &str| Host::for_shell(Path::new(shell)).map(|host| host.kind);
+    let kind = |shell: &str| Host::kind_of_shell(Path::new(shell));
     for (shell, expected) in [
         ("/usr/bin/node", "node"),
         ("node20", "node"),
         ("/x/d8", "d8"),
         ("qjs-ng", "qjs"),
-        ("js128", "sm"),
+        ("spidermonkey", "sm"),
         ("jsc", "jsc"),
         ("hermes", "hermes"),
         ("boa.exe", "boa"),
     ] {
         assert_eq!(kind(shell).unwrap(), expected, "{shell}");
     }
-    let error = kind("/opt/nodelike").unwrap_err().to_string();
-    assert!(
-        error.contains("nodelike") && error.contains("--host") && error.contains("hermes"),
-        "{error}"
-    );
+    assert_eq!(kind("/opt/nodelike"), None);
+    // Many small engines are called so, too.
+    assert_eq!(kind("js"), None);
 }
 
 #[test]
@@ -319,7 +323,7 @@ fn what_a_host_file_should_not_have_is_refused_with_its_place() {
     assert!(refused(&format!("{SMALL}harness = \"%{{harness}}\"\n")).contains("no argument is"));
     let unknown = Host::named("no-such-kind").unwrap_err().to_string();
     assert!(
-        unknown.starts_with("unknown host 'no-such-kind'\n    kinds: boa builtin d8"),
+        unknown.starts_with("unknown host 'no-such-kind'\n    hosts: boa builtin bun d8"),
         "{unknown}"
     );
 }
@@ -382,7 +386,7 @@ fn a_host_states_what_it_cannot_run() {
 #[test]
 fn a_generated_file_has_the_tests_imports_next_to_it() {
     let host = parse(SMALL).unwrap();
-    assert!(host.script.imports_beside && host.raw.imports_beside);
+    assert!(host.script.imports_beside);
     let apart = parse(&SMALL.replace("%{test}", "%{quoted-test}%{quoted-path}")).unwrap();
     assert!(!apart.script.imports_beside);
 }

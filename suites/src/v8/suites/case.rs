@@ -36,6 +36,10 @@ impl PreparedTest for V8Test {
         self.prepared.strictness
     }
 
+    fn features(&self) -> &[String] {
+        &self.prepared.features
+    }
+
     fn is_left_out(&self) -> bool {
         self.prepared.left_out.is_some()
     }

@@ -204,6 +204,8 @@ pub struct V8TestData {
     pub asynchronous: bool,
     /// test262: a feature that the test needs and the suite leaves out.
     pub left_out: Option<String>,
+    /// test262: the features that the test needs.
+    pub features: Vec<String>,
 }
 
 /// A mistake in the source of a test.

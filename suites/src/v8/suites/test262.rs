@@ -96,6 +96,7 @@ pub fn test262(
             .iter()
             .find(|feature| matter.has_feature(feature))
             .cloned(),
+        features: matter.features,
         exception: matter.negative_type,
         asynchronous,
         ..V8TestData::default()

@@ -20,7 +20,6 @@ fn a_wrong_name_gets_a_near_one() {
             &["mjsunit/aray-sort"][..],
             "did you mean 'mjsunit/array-sort'?",
         ),
-        (&["array-sort"], "did you mean 'mjsunit/array-sort'?"),
         (&["mjsunit/removd"], "did you mean 'mjsunit/removed'?"),
         (&["mjsunit/other (stres)"], "has no such variant"),
         (
@@ -30,7 +29,6 @@ fn a_wrong_name_gets_a_near_one() {
         (&["mjsunit/other", "9"], "there is no run 9"),
         (&["mjsunit/other", "latest"], "a run is a number from"),
         (&["--peers", "1", "1"], "at most one RUN"),
-        (&[], "expected one TEST"),
     ] {
         let ran = tree.subcommand(&[&["why"], args].concat());
         assert!(

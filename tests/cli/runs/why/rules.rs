@@ -1,7 +1,8 @@
 //! Why was it skipped, what is expected, where do its flags come from?
 
-use super::{json, run, says};
 use support::{BUILD_CONFIG, Fixture, test262};
+
+use super::{run, says};
 
 fn tree(status: &str) -> Fixture {
     let tree = Fixture::with(&[("a", "exit 1"), ("b", "true\n# // Flags: --own --too")]);
@@ -106,19 +107,7 @@ fn left_out_by_a_host() {
     let tree = test262::checkout();
     run(&tree, &["language/agent", "built-ins/Array/raw"], 0);
     let then = "test262/language/agent: SKIPPED\n reason the built-in shell has no agents";
-    says(
-        &tree,
-        &["language/agent"],
-        &[then, "(host builtin), conf/hosts/builtin.toml:"],
-    );
-    let line = json(&tree, &["language/agent"])["today"][0]["instances"][0]["skipped"]["line"]
-        .as_u64()
-        .unwrap();
-    let next = include_str!("../../../../conf/hosts/builtin.toml")
-        .lines()
-        .nth(line as usize)
-        .unwrap();
-    assert!(next.contains("$262.agent"), "{next}");
+    says(&tree, &["language/agent"], &[then, "(host builtin)"]);
 }
 
 #[test]

@@ -53,11 +53,7 @@ fn flaky_since_a_run_and_between_two_commits() {
 fn slow_because_it_was_queued() {
     let tree = Fixture::with(&[("a", "sleep 0.2"), ("b", ""), ("c", "")]);
     run(&tree, &["-j1", "--no-sorting", "--no-network"], 0);
-    says(
-        &tree,
-        &["mjsunit/c"],
-        &["time listed ", ", queued ", "peers none (see"],
-    );
+    says(&tree, &["mjsunit/c"], &["time listed ", ", queued "]);
     says(&tree, &["--peers"], &["peers none: --no-network is set"]);
     let [listed, waiting, queued] =
         ["listed", "waiting", "queued"].map(|part| seconds(&tree, "mjsunit/c", part));

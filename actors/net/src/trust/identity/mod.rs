@@ -195,7 +195,7 @@ pub enum HomeError {
         source: io::Error,
     },
     /// There is no identity yet.
-    #[error("cannot read {}: there is no identity yet; create one with `peerd setup`", .0.display())]
+    #[error("cannot read {}: there is no identity yet; create one with `peerd start`", .0.display())]
     NoIdentity(PathBuf),
     /// The private key is accessible to other users.
     #[error("cannot use {}: its mode {mode:04o} lets others read it; if nobody has, run `chmod 600` on it", path.display())]

@@ -103,6 +103,7 @@ fn a_test_without_a_case_has_the_names_that_its_error_has() {
         name: "n".into(),
         variant: "v".into(),
         detail: None,
+        is_only_variant: false,
     };
     let unrunnable = Unrunnable {
         name: name.clone(),

@@ -132,7 +132,7 @@ fn too_many_failures_are_not_run_again_not_even_those_that_waited() {
     assert!(run.all.ends_run());
 }
 
-/// Otherwise, with --exit-after-n-failures=1 nothing would run again, or the run would go on with hundreds of failures.
+/// Otherwise, with --max-fail=1 nothing would run again, or the run would go on with hundreds of failures.
 #[test]
 fn those_come_first_that_decide_whether_the_run_goes_on() {
     let mut run = limited(2, false, 5);

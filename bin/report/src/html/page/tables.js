@@ -103,7 +103,7 @@ function conformanceView(view) {
         { title, cell },
         { title: "Files", cell: (score) => number(score.files), rank: (score) => score.files },
         {
-          title: "Failing",
+          title: "Not passed",
           cell: (score) => (failing(score) ? number(failing(score)) : h("span.muted", "–")),
           rank: failing,
         },
@@ -117,8 +117,8 @@ function conformanceView(view) {
     h(
       "p",
       h("strong", total.percent),
-      ` of the files that ran pass: ${number(total.passed)} of ${number(total.files)}. `,
-      h("span.muted", "A file passes if all its runs pass, whatever was expected."),
+      ` of the files pass: ${number(total.passed)} of ${number(total.files)}. `,
+      h("span.muted", "A file passes if all its runs pass, whatever was expected. A skipped file counts as not passed."),
     ),
     h(
       "div.columns",

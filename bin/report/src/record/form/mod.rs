@@ -127,6 +127,8 @@ forms! {
     } optional {
         /// What else distinguishes runs of one test: test262's `strict`, the build, the round.
         detail: Option<String>,
+        /// Whether the tree's tests have no other variant, so that reports print the name without it.
+        is_only_variant: bool,
     }
 }
 
@@ -136,7 +138,8 @@ same_fields!(
         suite,
         name,
         variant,
-        detail
+        detail,
+        is_only_variant
     }
 );
 

@@ -9,6 +9,7 @@ use flotilla_messages::{
     RunHeader, Skip, SkippedTest, Summary,
 };
 
+use super::test::LabelsForm;
 use super::{StopForm, TestForm, TestKey, Word, bounded, each, nanos, os_string, text_of};
 use crate::Rerun;
 
@@ -45,6 +46,8 @@ forms! {
         rounds: Option<RoundsForm>,
         /// The seed of `--shuffle`.
         shuffle: Option<u32>,
+        /// The word that TESTS consists of, if it selects the tests whose names contain it.
+        name_part: Option<String>,
         /// What `--report` found.
         forecast: Option<ForecastForm>,
         /// What `--warn-unused` found.
@@ -78,6 +81,8 @@ forms! {
         jobs: usize,
         /// What chose its tests, apart from the shard: TESTS and filters, in a fixed order.
         selection: String,
+        /// The name of the tree, if it is a project with suites of its own choice.
+        project: Option<String>,
         /// The part of the tests that it runs.
         shard: Option<ShardForm>,
         /// The runner of V8 that it follows: `standard_runner` or `num_fuzzer`.
@@ -196,6 +201,7 @@ impl StartForm {
             builds,
             rounds,
             shuffle,
+            name_part,
             forecast,
             unused_rules,
             local_only,
@@ -211,6 +217,7 @@ impl StartForm {
             builds: each(builds),
             rounds: rounds.map(Into::into),
             shuffle,
+            name_part,
             forecast: forecast.map(Into::into),
             unused_rules,
             local_only,
@@ -227,6 +234,7 @@ impl From<StartForm> for RunHeader {
             builds,
             rounds,
             shuffle,
+            name_part,
             forecast,
             unused_rules,
             local_only,
@@ -236,6 +244,7 @@ impl From<StartForm> for RunHeader {
             builds: each(builds),
             rounds: rounds.map(Into::into),
             shuffle,
+            name_part,
             forecast: forecast.map(Into::into),
             unused_rules,
             local_only,
@@ -308,6 +317,8 @@ forms! {
         line: usize,
         /// The reason that the file gives.
         reason: Option<String>,
+        /// The test's labels, if its suite has a score of conformance.
+        labels: Option<LabelsForm>,
     }
 
     /// A listed test without a verdict.
@@ -505,7 +516,14 @@ impl From<InfraErrorForm> for InfraError {
 }
 
 impl From<SkippedTest> for SkippedForm {
-    fn from(SkippedTest { name, id, skip }: SkippedTest) -> Self {
+    fn from(
+        SkippedTest {
+            name,
+            id,
+            skip,
+            labels,
+        }: SkippedTest,
+    ) -> Self {
         let Skip {
             rule,
             condition,
@@ -523,6 +541,7 @@ impl From<SkippedTest> for SkippedForm {
             file,
             line,
             reason,
+            labels: labels.map(Into::into),
         }
     }
 }
@@ -538,12 +557,14 @@ impl From<SkippedForm> for SkippedTest {
             file,
             line,
             reason,
+            labels,
         }: SkippedForm,
     ) -> Self {
         let place = file.map(|file| (os_string(&file).into(), line));
         Self {
             name: test.into(),
             id,
+            labels: labels.map(Into::into),
             skip: Skip {
                 rule,
                 condition,

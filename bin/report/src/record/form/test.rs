@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use flotilla_messages::case::{BUILTIN, COMPILED, HARNESS};
 use flotilla_messages::{
-    Arg, Captured, ChangedInputs, Comparison, Diagnosis, Exit, Expectation, Judge, LeftBehind,
-    MarkedFlaky, Memory, Output, Part, PeerNews, PeerPart, Placement, Priority, Program, Recipe,
-    RunningTest, SourceExcerpt, Stacks, TestCase, TestName, TestReport, Times, Warmth, Why,
+    Arg, Captured, ChangedInputs, Comparison, Diagnosis, Exit, Expectation, Judge, Labels,
+    LeftBehind, MarkedFlaky, Memory, Output, Part, PeerNews, PeerPart, Placement, Priority,
+    Program, Recipe, RunningTest, SourceExcerpt, Stacks, TestCase, TestName, TestReport, Times,
+    Warmth, Why,
 };
-use flotilla_suites::Labels;
 
 use super::{
     TestForm, TestKey, Word, bounded, each, micros, nanos, os_string, outcome_of, outcome_word,
@@ -342,7 +342,7 @@ forms! {
         stdout: StreamForm,
         /// The process's standard error, likewise.
         stderr: StreamForm,
-        /// The process's peak resident memory; measured only for `--json-test-results`.
+        /// The process's peak resident memory; measured only for `--json-report`.
         max_rss_bytes: u64,
         /// The process's peak address space, likewise.
         max_vms_bytes: u64,

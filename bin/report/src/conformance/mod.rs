@@ -1,0 +1,111 @@
+//! How many tests an engine passes. Printed at the end of a run, and written by `--conformance`.
+//!
+//! [`scores`] counts, and [`formats`] presents the counts as Markdown, JSON, a page and a badge.
+
+mod formats;
+mod scores;
+
+use std::path::Path;
+use std::sync::Arc;
+
+use flotilla_messages::{Cases, Event, EventKind, Reporter, RunEnd};
+use flotilla_suites::TEST262;
+use formats::ScoreCard;
+pub use formats::{directories, editions, features};
+pub use scores::{Score, Scorer, Scores};
+
+use crate::console::Console;
+use crate::context::Context;
+use crate::files::ReportFile;
+
+/// A reporter that counts conformance during the run.
+pub struct Conformance {
+    console: Console,
+    files: Vec<ReportFile>,
+    scorer: Scorer,
+    cases: Arc<dyn Cases>,
+    /// What chose the tests, if they may not be all.
+    selection: Option<String>,
+    /// The file name of the engine.
+    engine: String,
+}
+
+impl Conformance {
+    /// Creates a reporter that prints to `console` and writes `files`, each in the format that its name ends in: `.json`,
+    /// `.html`, `.svg`, or else Markdown. `cases` names the tests that are skipped.
+    pub fn new(
+        console: Console,
+        files: Vec<ReportFile>,
+        scorer: Scorer,
+        cases: Arc<dyn Cases>,
+        context: &Context,
+    ) -> Self {
+        let selection = context.selection_with_shard();
+        let others = selection.replace(Context::ALL_TESTS, "");
+        let is_whole = others
+            .split_whitespace()
+            .all(|word| word.trim_end_matches('/') == TEST262 || word == "--run-skipped");
+        Self {
+            console,
+            files,
+            scorer,
+            cases,
+            selection: (!is_whole).then_some(selection),
+            engine: String::new(),
+        }
+    }
+
+    fn end(&mut self, end: &RunEnd) {
+        self.scorer.note_skipped(&*self.cases);
+        let scores = self.scorer.scores();
+        let conclusion = end.conclusion();
+        let only = self
+            .selection
+            .as_ref()
+            .map(|selection| format!("the run selected only {selection}"));
+        let card = ScoreCard {
+            scores,
+            engine: &self.engine,
+            partial: conclusion.incomplete_because().or(only),
+            conclusion,
+        };
+        // The summary says all about a single file.
+        if scores.total().tests > 1 {
+            self.console
+                .line("Results per file (a file passes if all its runs pass):");
+            self.console.write(formats::overview(scores).as_bytes());
+        }
+        for file in &self.files {
+            let text = if file.is_called("json") {
+                card.json()
+            } else if file.is_called("html") {
+                card.page()
+            } else if file.is_called("svg") {
+                card.badge()
+            } else {
+                card.markdown()
+            };
+            match file.write(text.as_bytes()) {
+                Ok(()) => file.announce(),
+                Err(error) => notice!("runner: {error}"),
+            }
+        }
+    }
+}
+
+impl Reporter for Conformance {
+    fn event(&mut self, event: &Event) {
+        match &event.kind {
+            EventKind::RunStarted(header) => {
+                let engine = header
+                    .builds
+                    .first()
+                    .and_then(|build| Path::new(&build.engine).file_name());
+                self.engine = engine.unwrap_or_default().display().to_string();
+            }
+            EventKind::Finished(report) => self.scorer.note(report),
+            EventKind::RunFinished(end) => self.end(end),
+            _ => {}
+        }
+    }
+}

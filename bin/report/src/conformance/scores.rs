@@ -1,0 +1,335 @@
+//! Counts the files that pass, by directory, edition and feature.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use flotilla_messages::{CaseId, Cases, Labels, Outcome, TestName, TestReport};
+use flotilla_suites::{Edition, Hints, TEST262};
+use serde::Serialize;
+
+use crate::record::RunInfo;
+
+/// A function that returns the labels of a test.
+pub type Lookup = Box<dyn Fn(CaseId) -> Option<Labels>>;
+
+/// The numbers of some test files.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Score {
+    /// The files of which all runs passed.
+    pub passed: u64,
+    /// The files that were skipped in some mode, and failed in none.
+    pub skipped: u64,
+    /// All files, the skipped ones too: to skip a test must not improve the score.
+    pub tests: u64,
+}
+
+impl Score {
+    fn add(&mut self, file: &ScoredFile) {
+        self.passed += u64::from(file.result == FileResult::Passed);
+        self.skipped += u64::from(file.result == FileResult::Skipped);
+        self.tests += 1;
+    }
+
+    /// Returns the number of files that ran and did not pass.
+    pub fn failed(self) -> u64 {
+        self.tests - self.passed - self.skipped
+    }
+
+    /// Returns the percentage, rounded down to a tenth: only if all tests pass it is 100.
+    pub fn percent(self) -> String {
+        let tenths = (self.passed * 1000)
+            .checked_div(self.tests)
+            .unwrap_or_default();
+        format!("{}.{} %", tenths / 10, tenths % 10)
+    }
+}
+
+/// How a file did. Of its runs, such as the strict and the sloppy one, the worst counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum FileResult {
+    Passed,
+    Skipped,
+    Failed,
+}
+
+#[derive(Debug)]
+struct ScoredFile {
+    /// The file's directory, or its module of Node.js.
+    directory: String,
+    edition: Edition,
+    features: Vec<String>,
+    result: FileResult,
+}
+
+/// The scores of a run.
+#[derive(Debug, Default)]
+pub struct Scores {
+    files: BTreeMap<String, ScoredFile>,
+    /// Whether the tests are those of Node.js, which have modules in place of directories, and no editions.
+    pub by_module: bool,
+}
+
+impl Scores {
+    /// Returns the score of all files.
+    pub fn total(&self) -> Score {
+        let mut total = Score::default();
+        for file in self.files.values() {
+            total.add(file);
+        }
+        total
+    }
+
+    /// Returns the score of each directory down to this depth, with all that is below it. The keys are the parts of paths,
+    /// so that each directory comes right before its own.
+    pub fn directories(&self, depth: usize) -> BTreeMap<Vec<&str>, Score> {
+        let mut scores: BTreeMap<Vec<&str>, Score> = BTreeMap::new();
+        for file in self.files.values() {
+            let mut path = Vec::new();
+            for name in file.directory.split('/').take(depth) {
+                path.push(name);
+                scores.entry(path.clone()).or_default().add(file);
+            }
+        }
+        scores
+    }
+
+    /// Returns the scores of the editions.
+    pub fn editions(&self) -> BTreeMap<Edition, Score> {
+        let mut scores: BTreeMap<Edition, Score> = BTreeMap::new();
+        for file in self.files.values().filter(|_| !self.by_module) {
+            scores.entry(file.edition).or_default().add(file);
+        }
+        scores
+    }
+
+    /// Returns the scores of the features. A file counts for a feature unless it needs another one that is wholly missing:
+    /// a test of Temporal that uses a BigInt says nothing about BigInt on an engine without Temporal.
+    pub fn features(&self) -> BTreeMap<&str, Score> {
+        let missing = self.missing_features();
+        let mut scores: BTreeMap<&str, Score> = BTreeMap::new();
+        for file in self.files.values() {
+            for feature in &file.features {
+                let is_to_blame =
+                    |other: &String| other != feature && missing.contains(other.as_str());
+                if !file.features.iter().any(is_to_blame) {
+                    scores.entry(feature).or_default().add(file);
+                }
+            }
+        }
+        scores
+    }
+
+    /// Returns the features of which no file passes. One whose files all need a larger missing feature is not among them,
+    /// since that explains the failures.
+    fn missing_features(&self) -> BTreeSet<&str> {
+        let mut files_of: BTreeMap<&str, Vec<&ScoredFile>> = BTreeMap::new();
+        for file in self.files.values() {
+            for feature in &file.features {
+                files_of.entry(feature).or_default().push(file);
+            }
+        }
+        let mut candidates = Vec::from_iter(files_of);
+        candidates.retain(|(_, files)| files.iter().all(|file| file.result != FileResult::Passed));
+        candidates.sort_by_key(|(_, files)| Reverse(files.len()));
+
+        let mut missing = BTreeSet::new();
+        for (feature, files) in candidates {
+            let is_explained = |file: &&ScoredFile| {
+                file.features
+                    .iter()
+                    .any(|other| missing.contains(other.as_str()))
+            };
+            if !files.iter().all(is_explained) {
+                missing.insert(feature);
+            }
+        }
+        missing
+    }
+}
+
+/// Counts the verdicts of a run by the labels of their tests.
+pub struct Scorer {
+    lookup: Lookup,
+    /// Sorted.
+    proposed: Vec<String>,
+    scores: Scores,
+}
+
+impl Scorer {
+    /// Creates a scorer for test262. The `proposed` features are not part of the standard.
+    pub fn new(lookup: Lookup, mut proposed: Vec<String>) -> Self {
+        proposed.sort_unstable();
+        Self {
+            lookup,
+            proposed,
+            scores: Scores::default(),
+        }
+    }
+
+    /// Creates a scorer for Node's tests.
+    pub fn by_module(lookup: Lookup) -> Self {
+        Self {
+            lookup,
+            proposed: Vec::new(),
+            scores: Scores {
+                by_module: true,
+                ..Scores::default()
+            },
+        }
+    }
+
+    /// Creates the scorer for a recorded run; `None` if its tests have no labels.
+    pub fn from_record(info: &RunInfo, lookup: Lookup) -> Option<Self> {
+        match &info.proposed_features {
+            Some(proposed) => Some(Self::new(lookup, proposed.clone())),
+            None => info.by_module.then(|| Self::by_module(lookup)),
+        }
+    }
+
+    /// Counts a verdict. Only the engine's outcome counts, whatever the expectation is.
+    pub fn note(&mut self, report: &TestReport) {
+        let result = match report.outcome {
+            Outcome::Pass => FileResult::Passed,
+            Outcome::Skip => FileResult::Skipped,
+            Outcome::Fail | Outcome::Crash | Outcome::Timeout => FileResult::Failed,
+        };
+        self.add(&report.name, (self.lookup)(report.test), result);
+    }
+
+    /// Counts the tests that a run has skipped, once it has ended.
+    pub fn note_skipped(&mut self, cases: &dyn Cases) {
+        for test in cases.skipped_tests() {
+            self.add(&test.name, test.labels, FileResult::Skipped);
+        }
+    }
+
+    /// Counts one run of a test. One that cannot be read has no labels.
+    fn add(&mut self, name: &TestName, labels: Option<Labels>, result: FileResult) {
+        let labels = labels.unwrap_or_default();
+        let (key, directory) = if self.scores.by_module {
+            // Node has tests of one name in several suites, and as both script and module.
+            let module = if labels.area.is_empty() {
+                &name.suite
+            } else {
+                &labels.area
+            };
+            (name.to_string(), module.as_str())
+        } else if name.suite == TEST262 {
+            (
+                name.name.clone(),
+                name.name
+                    .rsplit_once('/')
+                    .map_or(".", |(directory, _)| directory),
+            )
+        } else {
+            return;
+        };
+        let hints = Hints {
+            features: &labels.features,
+            since_2015: labels.esid.is_some()
+                || labels.es6id.is_some()
+                || name.detail.as_deref() == Some("module"),
+            intl: directory.starts_with("intl402"),
+        };
+        let file = self.scores.files.entry(key).or_insert_with(|| ScoredFile {
+            directory: directory.to_owned(),
+            edition: Edition::needed_by(hints, &self.proposed),
+            features: labels.features.clone(),
+            result,
+        });
+        file.result = file.result.max(result);
+    }
+
+    /// The scores so far.
+    pub fn scores(&self) -> &Scores {
+        &self.scores
+    }
+}
+
+#[cfg(test)]
+pub mod tests {
+    use super::FileResult::{Failed, Passed, Skipped};
+    use super::*;
+
+    fn scores(runs: &[(&str, &[&str], FileResult)]) -> Scores {
+        let mut scorer = Scorer::new(Box::new(|_| None), Vec::new());
+        for (name, features, result) in runs {
+            let name = TestName {
+                suite: TEST262.into(),
+                name: (*name).into(),
+                variant: "default".into(),
+                detail: None,
+                is_only_variant: false,
+            };
+            let features = features
+                .iter()
+                .map(|feature| (*feature).to_owned())
+                .collect();
+            scorer.add(
+                &name,
+                Some(Labels {
+                    features,
+                    ..Labels::default()
+                }),
+                *result,
+            );
+        }
+        scorer.scores
+    }
+
+    /// An engine with BigInt and Symbol, and without Temporal and ShadowRealm.
+    pub fn sample() -> Scores {
+        scores(&[
+            ("built-ins/Array/of/a", &[], Passed),
+            ("built-ins/Array/of/a", &[], Failed),
+            ("built-ins/BigInt/a", &["BigInt"], Passed),
+            ("built-ins/BigInt/b", &["BigInt"], Failed),
+            ("built-ins/ShadowRealm/a", &["ShadowRealm"], Skipped),
+            ("built-ins/Temporal/a", &["Temporal", "BigInt"], Failed),
+            ("built-ins/Temporal/b", &["Temporal", "Symbol"], Failed),
+            ("built-ins/Temporal/c", &["Temporal", "ShadowRealm"], Failed),
+            ("language/<types>/a", &[], Passed),
+            ("language/<types>/b", &[], Passed),
+            ("language/<types>/b", &[], Skipped),
+        ])
+    }
+
+    #[test]
+    fn a_file_passes_only_if_all_its_runs_do() {
+        assert_eq!(
+            sample().total(),
+            Score {
+                passed: 2,
+                skipped: 2,
+                tests: 9
+            }
+        );
+    }
+
+    #[test]
+    fn a_file_does_not_count_against_a_feature_if_another_one_is_missing() {
+        let sample = sample();
+        let counts = sample
+            .features()
+            .into_iter()
+            .map(|(name, score)| (name, score.passed, score.tests));
+        assert_eq!(
+            Vec::from_iter(counts),
+            [("BigInt", 1, 2), ("ShadowRealm", 0, 1), ("Temporal", 0, 2)]
+        );
+    }
+
+    #[test]
+    fn what_is_not_all_is_not_a_hundred_percent() {
+        let percent = |passed, tests| {
+            Score {
+                passed,
+                skipped: 0,
+                tests,
+            }
+            .percent()
+        };
+        assert_eq!(percent(49_999, 50_000), "99.9 %");
+        assert_eq!(percent(2, 2), "100.0 %");
+    }
+}

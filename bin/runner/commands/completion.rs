@@ -1,0 +1,118 @@
+//! What a shell offers for TESTS, variants and hosts. No program of the tree runs for that.
+
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
+
+use clap::Command;
+use clap_complete::engine::{
+    ArgValueCompleter, CompletionCandidate, PathCompleter, ValueCompleter,
+};
+use flotilla_suites::{Host, Options, Tree, Wanted};
+
+use super::{value, whole};
+use crate::runner::cli::Cli;
+use crate::runner::tree;
+
+/// Returns the whole command line, with completers for the values that the tree knows.
+pub fn command() -> Command {
+    with_completers(whole())
+}
+
+fn with_completers(command: Command) -> Command {
+    let command = command.mut_args(|arg| match arg.get_id().as_str() {
+        "tests" | "exclude" => arg.add(completer(tests, true)),
+        "shell" | "program" if arg.get_long().is_some() || arg.get_id() == "program" => {
+            arg.add(completer(|_| None, true))
+        }
+        "variants" => arg.add(completer(variants, false)),
+        "host" | "kind" => arg.add(completer(
+            |_| Some(Host::kinds().map(String::from).collect()),
+            true,
+        )),
+        _ => arg,
+    });
+    command.mut_subcommands(with_completers)
+}
+
+/// Returns a completer that offers those `names` that begin with what is typed; if none does and the value `may_be_path`,
+/// files.
+fn completer(names: fn(&str) -> Option<BTreeSet<String>>, may_be_path: bool) -> ArgValueCompleter {
+    ArgValueCompleter::new(move |word: &OsStr| {
+        let typed = word.to_string_lossy();
+        let mut names = names(&typed).unwrap_or_default();
+        names.retain(|name| name.starts_with(&*typed));
+        if names.is_empty() && may_be_path {
+            return PathCompleter::any().complete(word);
+        }
+        names.into_iter().map(CompletionCandidate::new).collect()
+    })
+}
+
+/// Returns the options of the tree that the command line is about.
+fn options() -> Option<Options> {
+    let words = Vec::from_iter(std::env::args_os().skip_while(|word| word != "--").skip(1));
+    let mut cli = Cli {
+        root: value("--root", &words).map(Into::into),
+        ..Cli::plain()
+    };
+    let (root, mut settings) = tree::enter(&mut cli, &|_| ()).ok()?;
+    // The names do not depend on the engine, which would have to be probed.
+    settings.shell = None;
+    settings.host = None;
+    Some(Options {
+        lists: true,
+        untrusted: true,
+        ..tree::options(&root, &settings, Vec::new())
+    })
+}
+
+/// Returns the suites and groups, or else the names of tests up to the next slash.
+fn tests(typed: &str) -> Option<BTreeSet<String>> {
+    let options = options()?;
+    let (suites, _) = Wanted::choices(&options).ok()?;
+    if suites.len() > 1 && !typed.contains('/') {
+        let has_tests = |name: &str| options.root.join("test").join(name).is_dir();
+        return Some(
+            suites
+                .into_iter()
+                .map(|name| if has_tests(&name) { name + "/" } else { name })
+                .collect(),
+        );
+    }
+    let tree = Tree::open(Options {
+        tests: vec![format!("{typed}*")],
+        ..options
+    })
+    .ok()?;
+    let next_part = |name: String| {
+        // The only suite of a tree need not be typed.
+        let name = if name.starts_with(typed) {
+            &name
+        } else {
+            name.split_once('/')?.1
+        };
+        let rest = name.strip_prefix(typed)?;
+        Some(format!(
+            "{typed}{}",
+            rest.split_inclusive('/').next().unwrap_or_default()
+        ))
+    };
+    Some(
+        tree.selected_names()
+            .into_iter()
+            .filter_map(next_part)
+            .collect(),
+    )
+}
+
+/// Returns the variants and their aliases, after those that are typed already.
+fn variants(typed: &str) -> Option<BTreeSet<String>> {
+    let (_, variants) = Wanted::choices(&options()?).ok()?;
+    let before = typed.trim_end_matches(|letter| letter != ',');
+    Some(
+        variants
+            .into_iter()
+            .map(|name| format!("{before}{name}"))
+            .collect(),
+    )
+}

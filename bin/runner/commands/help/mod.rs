@@ -1,0 +1,145 @@
+//! Help by task: `runner -h`, `runner --help`, and the guides of `runner help`.
+//!
+//! The texts are written by hand, since their job is to leave most options out. `--help-all` is generated, and has all.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use flotilla_messages::nearest::{hint, nearest};
+use flotilla_suites::{TreeFeatures, find_root};
+
+use super::{CommandError, print, value, whole};
+use crate::runner::cli::SUBCOMMANDS;
+
+/// The text of `runner -h`: with the prompt, it fits a screen of 24 lines and 80 columns.
+pub const BRIEF: &str = include_str!("brief.txt");
+/// The text of `runner --help`. The guide for the tree takes the place of `{guide}`.
+const MAIN: &str = include_str!("main.txt");
+/// The guide for a project, and for a directory that is no tree yet.
+const START: &str = include_str!("start.txt");
+/// The guides, by their topics.
+const GUIDES: [(&str, &str); 7] = [
+    ("v8", include_str!("v8.txt")),
+    ("node", include_str!("node.txt")),
+    ("test262", include_str!("test262.txt")),
+    ("suites", include_str!("suites.txt")),
+    ("filter", include_str!("filter.txt")),
+    ("ci", include_str!("ci.txt")),
+    ("machines", include_str!("machines.txt")),
+];
+
+/// Returns the further sections of the manual page.
+pub fn manual_sections() -> [(&'static str, &'static str); 2] {
+    [("EXAMPLES", START), ("FILES", include_str!("files.txt"))]
+}
+
+/// Returns the topics of the guides.
+pub fn topics() -> [&'static str; GUIDES.len()] {
+    GUIDES.map(|(topic, _)| topic)
+}
+
+fn guide(topic: &str) -> Option<&'static str> {
+    GUIDES
+        .iter()
+        .find(|(known, _)| *known == topic)
+        .map(|(_, text)| *text)
+}
+
+/// Returns the help for the tree that a command line is about.
+pub fn for_tree(words: &[OsString]) -> String {
+    let root = value("--root", words)
+        .map(PathBuf::from)
+        .or_else(|| find_root(&std::env::current_dir().ok()?));
+    let topic = root.and_then(|root| TreeFeatures::at(&root).guide);
+    MAIN.replace("{guide}\n", topic.and_then(guide).unwrap_or(START))
+}
+
+/// Runs `runner help` with the words after that.
+pub fn main(words: &[OsString]) -> Result<(), CommandError> {
+    let name = words
+        .first()
+        .map(|word| word.to_string_lossy())
+        .unwrap_or_default();
+    if matches!(&*name, "" | "run" | "help") || name.starts_with('-') {
+        return Ok(print(&for_tree(words))?);
+    }
+    if let Some(text) = guide(&name) {
+        return Ok(print(text)?);
+    }
+    let mut command = whole();
+    command.build();
+    if let Some(command) = command.find_subcommand_mut(&*name) {
+        return Ok(command.print_long_help()?);
+    }
+    let topics = topics();
+    Err(CommandError::NoSuchHelp(format!(
+        "no help for '{name}'{}\n    guides: {}\n    subcommands: {}",
+        hint(nearest(&name, topics.into_iter().chain(SUBCOMMANDS))),
+        topics.join(" "),
+        SUBCOMMANDS.join(" ")
+    )))
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Command;
+
+    use super::*;
+
+    fn texts() -> impl Iterator<Item = &'static str> {
+        GUIDES
+            .into_iter()
+            .map(|(_, text)| text)
+            .chain([BRIEF, MAIN, START])
+    }
+
+    fn options(command: &Command) -> Vec<String> {
+        let own = command
+            .get_arguments()
+            .filter_map(|arg| arg.get_long())
+            .map(String::from);
+        own.chain(command.get_subcommands().flat_map(options))
+            .collect()
+    }
+
+    #[test]
+    fn every_option_in_a_text_exists() {
+        let known = options(&whole());
+        let of_others = ["help", "version", "subcommand", "future", "args"];
+        let words = texts()
+            .flat_map(|text| text.split(|letter: char| !letter.is_alphanumeric() && letter != '-'));
+        for option in words
+            .filter_map(|word| word.strip_prefix("--"))
+            .filter(|option| !option.is_empty())
+        {
+            assert!(
+                known.iter().any(|one| one == option) || of_others.contains(&option),
+                "--{option}"
+            );
+        }
+    }
+
+    #[test]
+    fn the_brief_help_fits_a_screen() {
+        assert!(BRIEF.lines().count() <= 22);
+        assert!(BRIEF.lines().all(|line| line.len() <= 80));
+    }
+
+    #[test]
+    fn help_has_every_subcommand_and_guide_in_at_most_150_lines() {
+        for name in SUBCOMMANDS.into_iter().chain(topics()) {
+            assert!(MAIN.contains(&format!(" {name} ")), "{name}");
+        }
+        for text in texts().filter(|text| *text != MAIN) {
+            assert!(MAIN.lines().count() + text.lines().count() <= 150, "{text}");
+        }
+    }
+
+    #[test]
+    fn help_points_to_no_file_of_the_sources() {
+        let all = whole().render_long_help().to_string();
+        for text in texts().map(String::from).chain([all]) {
+            assert!(!text.contains("docs/") && !text.contains("conf/"), "{text}");
+        }
+    }
+}

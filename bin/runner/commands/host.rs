@@ -1,0 +1,191 @@
+//! `runner host`: the files that say how test262 runs on a shell.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use clap::{Args, Command, CommandFactory, Parser, Subcommand};
+use flotilla_messages::ExitCode;
+use flotilla_messages::untrusted::{SHORT, untrusted_text};
+use flotilla_suites::{Host, OpenError, Options, ShellProbe};
+
+use super::{CommandError, create, from_matches, print};
+use crate::runner::cli::Cli;
+use crate::runner::error::AppError;
+use crate::runner::{self, config, tree};
+
+const AFTER_HELP: &str = "\
+A host tells runner how to run test262 on a shell: its arguments, how it reports errors, and what it lacks.
+Most shells need no file: runner knows them by name, or finds out by a probe. Write one to run more tests.
+
+Example:
+  runner host init ./myjs                     write what the probe finds to host.toml
+  runner host check ./myjs --host host.toml   after each edit: see what works
+  runner --shell ./myjs --host host.toml      use it; or set `host` in runner.toml
+
+Exit codes:
+  0  success
+  1  check: scripts cannot run, or a failed assertion or a syntax error goes unnoticed
+  2  an invalid option, or the file exists
+  5  the shell cannot be used";
+
+#[derive(Debug, Parser)]
+#[command(name = "runner host", bin_name = "runner host", max_term_width = 110, after_help = AFTER_HELP)]
+#[command(about = "Lists, writes and checks the files that say how test262 runs on a shell")]
+struct HostCli {
+    #[command(subcommand)]
+    command: Option<HostCommand>,
+}
+
+#[derive(Debug, Subcommand)]
+enum HostCommand {
+    /// List the shipped hosts
+    List,
+    /// Print a shipped host. Your own file can build on it with `extends = "KIND"`
+    Show(ShowArgs),
+    /// Probe a shell, and write the result as a host file to improve
+    Init(InitArgs),
+    /// Show which parts of test262's host interface work on a shell
+    Check(CheckArgs),
+}
+
+/// The options of all commands.
+#[cfg(test)]
+pub(crate) const DECLARED: &[&[crate::options::Item]] = {
+    use crate::options::Declares;
+    &[ShowArgs::OPTIONS, InitArgs::OPTIONS, CheckArgs::OPTIONS]
+};
+
+options! {
+    #[derive(Debug, Args)]
+    struct ShowArgs {
+        /// The host's name. That of node explains every key.
+        [harmless] #[arg(default_value = "node")]
+        kind: String,
+    }
+}
+
+options! {
+    #[derive(Debug, Args)]
+    struct InitArgs {
+        [group] #[command(flatten)]
+        engine: EngineArgs,
+        /// The file to write. It must not exist.
+        [path] #[arg(short, long, value_name = "FILE", default_value = "host.toml")]
+        output: PathBuf,
+    }
+}
+
+options! {
+    #[derive(Debug, Args)]
+    struct CheckArgs {
+        [group] #[command(flatten)]
+        engine: EngineArgs,
+        /// The host to check [default: the one that a run would use].
+        [program] #[arg(long, value_name = "KIND|FILE")]
+        host: Option<String>,
+    }
+}
+
+options! {
+    #[derive(Debug, Args)]
+    struct EngineArgs {
+        /// The name or path of the shell [default: that of runner.toml].
+        [program] #[arg(value_name = "SHELL")]
+        program: Option<String>,
+        /// Same as SHELL.
+        [program] #[arg(long, value_name = "PATH", conflicts_with = "program")]
+        shell: Option<String>,
+        /// Flags to pass to the shell. Can be repeated.
+        [program] #[arg(long, value_name = "FLAGS", allow_hyphen_values = true)]
+        extra_flags: Vec<String>,
+    }
+}
+
+impl EngineArgs {
+    /// Returns the options of a run on this shell: in the current tree if there is one.
+    fn options(self, host: Option<String>) -> Result<Options, AppError> {
+        let mut cli = Cli::plain();
+        cli.settings.shell = self.program.or(self.shell);
+        cli.settings.extra_flags = self.extra_flags;
+        cli.settings.host = host;
+        if matches!(tree::locate::locate(&mut cli), Err(AppError::NoRoot)) {
+            cli.root = Some(".".into());
+        }
+        let (root, settings) = tree::enter(&mut cli, &config::tell)?;
+        tree::options_of_run(&cli, &settings, &root)
+    }
+}
+
+/// Probes a shell, and returns its host file.
+pub fn host_file(shell: String) -> Result<String, AppError> {
+    let engine = EngineArgs {
+        program: Some(shell),
+        shell: None,
+        extra_flags: Vec::new(),
+    };
+    Ok(ShellProbe::host_file(engine.options(None)?)?)
+}
+
+/// Returns the command line of `runner host`.
+pub fn command() -> Command {
+    HostCli::command()
+}
+
+/// Runs the command; the first of `words` is `host`. Returns the exit code.
+pub fn main(words: Vec<OsString>) -> Result<ExitCode, CommandError> {
+    let HostCli { command } = from_matches(&command().get_matches_from(words));
+    runner::start_logging();
+    let text_of =
+        |kind: &str| Host::text_of(kind).map_err(|error| AppError::from(OpenError::from(error)));
+    match command.unwrap_or(HostCommand::List) {
+        HostCommand::List => {
+            for kind in Host::kinds() {
+                let text = text_of(kind)?;
+                let about = text
+                    .split([':', ',', '\n'])
+                    .next()
+                    .unwrap_or_default()
+                    .trim_start_matches("# ");
+                print(&format!("{kind:10} {}\n", about.trim_end_matches('.')))?;
+            }
+        }
+        HostCommand::Show(args) => print(&text_of(&args.kind)?)?,
+        HostCommand::Init(args) => {
+            let text = ShellProbe::host_file(args.engine.options(None)?).map_err(AppError::from)?;
+            create(&args.output, &text)?;
+            let path = args.output.display();
+            print(&format!(
+                "Wrote {path}. To use it: --host {path}, or host = \"{path}\" in runner.toml.\n"
+            ))?;
+        }
+        HostCommand::Check(args) => return check(args.engine.options(args.host)?),
+    }
+    Ok(ExitCode::Success)
+}
+
+fn check(options: Options) -> Result<ExitCode, CommandError> {
+    let results = ShellProbe::check_host(options).map_err(AppError::from)?;
+    for (check, problem) in &results {
+        let line = match problem
+            .as_deref()
+            .map(|why| why.lines().next().unwrap_or_default())
+        {
+            None => format!("yes  {}", check.title),
+            Some(why) => format!("no   {}: {}", check.title, untrusted_text(why, SHORT)),
+        };
+        print(&format!("{line}\n"))?;
+    }
+    let working = results
+        .iter()
+        .filter(|(_, problem)| problem.is_none())
+        .count();
+    print(&format!("{working} of {} checks pass.\n", results.len()))?;
+    if results
+        .iter()
+        .any(|(check, problem)| check.is_essential() && problem.is_some())
+    {
+        print("The verdicts of this host cannot be trusted.\n")?;
+        return Ok(ExitCode::Failed);
+    }
+    Ok(ExitCode::Success)
+}

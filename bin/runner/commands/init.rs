@@ -1,0 +1,335 @@
+//! `runner init`: looks at a project, and writes its `runner.toml`. It runs none of the programs that it finds.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use clap::{Command, CommandFactory, Parser};
+use flotilla_os::files::has_execute_bit;
+use flotilla_suites::{
+    Host, SETTINGS_FILE, TreeFeatures, is_google_test, is_test262, suite_of_file,
+    test262_fetch_command, test262_submodule,
+};
+use toml::Value;
+use walkdir::WalkDir;
+
+use super::host::host_file;
+use super::{CommandError, create, print};
+use crate::runner::cli::Cli;
+use crate::runner::tree;
+
+/// How deep programs and lists are looked for. Hermes has its list in `utils/testsuite`, Cargo its programs in
+/// `target/release`.
+const MAX_DEPTH: usize = 6;
+/// The files in which engines list what they skip.
+const SKIP_LISTS: [&str; 4] = [
+    "test262.conf",
+    "test262_config.toml",
+    "skiplist.json",
+    "JSTests/test262/config.yaml",
+];
+/// The file in which QuickJS lists the tests that fail.
+const QUICKJS_ERRORS: &str = "test262_errors.txt";
+/// The file that gets the result of the probe.
+const HOST: &str = "host.toml";
+/// The list that `--write-expectations` is to update.
+const KNOWN_FAILURES: &str = "known-failures.txt";
+
+options! {
+    /// Looks at the project in this directory, and writes its runner.toml. Then 'runner' alone runs its tests.
+    #[derive(Debug, Parser)]
+    #[command(
+        name = "runner init",
+        bin_name = "runner init",
+        max_term_width = 110,
+        after_help = "It looks for a checkout of test262, your engine, lists of skipped and failing tests, and GoogleTest binaries,\n\
+                      so build the project first. No file is overwritten, and no program is run but that of --shell."
+    )]
+    pub(crate) struct InitCommand {
+        /// Your engine: a program that runs a JavaScript file [default: one that is named like a shell].
+        [program] #[arg(long, value_name = "PATH")]
+        shell: Option<PathBuf>,
+    }
+}
+
+/// Returns the command line of `runner init`.
+pub fn command() -> Command {
+    InitCommand::command()
+}
+
+/// Runs the command; the first of `words` is `init`.
+pub fn main(words: Vec<OsString>) -> Result<(), CommandError> {
+    let InitCommand { shell } = InitCommand::parse_from(words);
+    let root = std::env::current_dir()?;
+    let features = TreeFeatures::at(&root);
+    if let Some(guide) = features.guide.filter(|_| !features.is_project) {
+        return Err(CommandError::NoProject(guide));
+    }
+    let mut project = Project::survey(&root);
+    project.has_suites = features.guide.is_some();
+    if Path::new(SETTINGS_FILE).symlink_metadata().is_ok() {
+        return Err(CommandError::Exists(SETTINGS_FILE.into()));
+    }
+    let (_, own) = tree::enter(
+        &mut Cli {
+            root: Some(root.clone()),
+            ..Cli::plain()
+        },
+        &|_| (),
+    )?;
+    project.has_users_test262 =
+        own.test262.is_some() && project.test262.is_none() && project.gtest.is_empty();
+    if let Some(shell) = shell {
+        project.shells = vec![shell.strip_prefix(&root).unwrap_or(&shell).to_owned()];
+        // If each run probed anew, an engine that breaks its modules would have their tests skipped, and stay green.
+        if project.wants_test262()
+            && shell.is_file()
+            && Host::kind_of_shell(&shell).is_none()
+            && !Path::new(HOST).exists()
+        {
+            create(Path::new(HOST), &host_file(shell.display().to_string())?)?;
+            print(&format!(
+                "Wrote {HOST}, with what a probe found out about the engine.\n"
+            ))?;
+            project.has_host = true;
+        }
+    }
+    if !project.wants_test262() && project.gtest.is_empty() && !project.has_suites {
+        return Err(CommandError::NothingFound);
+    }
+    let settings = project.settings();
+    create(Path::new(SETTINGS_FILE), &settings)?;
+    match create(
+        Path::new(KNOWN_FAILURES),
+        "# Tests that are known to fail. `runner --write-expectations known-failures.txt` updates this list.\n",
+    ) {
+        Ok(()) => print(&format!("Wrote an empty {KNOWN_FAILURES}.\n"))?,
+        Err(CommandError::Exists(_)) => {}
+        Err(error) => return Err(error),
+    }
+
+    let mut text = format!("Wrote {SETTINGS_FILE}:\n");
+    for line in settings
+        .lines()
+        .filter(|line| !line.is_empty() && !line.starts_with('#'))
+    {
+        text.push_str(&format!("  {line}\n"));
+    }
+    text.push_str("\nNext:\n");
+    for (step, why) in project.next_steps(&root) {
+        text.push_str(&format!("  {step:50} # {why}\n"));
+    }
+    Ok(print(&text)?)
+}
+
+/// What a directory has. Paths are relative to it, the shortest first.
+#[derive(Debug, Default)]
+struct Project {
+    /// A checkout of test262, or the submodule for one.
+    test262: Option<PathBuf>,
+    /// The programs that may be the engine, the likeliest first.
+    shells: Vec<PathBuf>,
+    gtest: Vec<PathBuf>,
+    /// Further GoogleTest binaries with the names of these. They may be other builds of the same programs.
+    namesakes: Vec<PathBuf>,
+    skip_lists: Vec<PathBuf>,
+    expectations: Vec<PathBuf>,
+    /// Whether it has suites with a `suite.toml`.
+    has_suites: bool,
+    /// Whether the checkout of test262 in the user's own settings counts for it.
+    has_users_test262: bool,
+    /// Whether its engine has a host file.
+    has_host: bool,
+}
+
+impl Project {
+    fn survey(root: &Path) -> Self {
+        let mut paths = Vec::new();
+        let mut walk = WalkDir::new(root)
+            .min_depth(1)
+            .max_depth(MAX_DEPTH)
+            .into_iter();
+        while let Some(entry) = walk.next() {
+            // What cannot be read cannot be tested either.
+            let Ok(entry) = entry else { continue };
+            let name = entry.file_name().to_string_lossy();
+            let is_foreign =
+                name.starts_with('.') || matches!(&*name, "node_modules" | "CMakeFiles" | "deps");
+            if !entry.file_type().is_dir() {
+                paths.push(entry.into_path());
+            } else if is_foreign {
+                walk.skip_current_dir();
+            } else if is_test262(entry.path()) {
+                walk.skip_current_dir();
+                paths.extend([entry.path().join("config.yaml"), entry.into_path()]);
+            }
+        }
+        paths.sort_by_cached_key(|path| (path.iter().count(), path.clone()));
+
+        let mut project = Self {
+            test262: test262_submodule(&root.into()),
+            ..Self::default()
+        };
+        for path in paths
+            .iter()
+            .filter(|path| path.exists() && path.to_str().is_some())
+        {
+            project.add(root, path);
+        }
+        project
+            .shells
+            .sort_by_key(|shell| Host::kind_of_shell(shell).is_none());
+        project
+    }
+
+    fn add(&mut self, root: &Path, path: &Path) {
+        let relative = path.strip_prefix(root).unwrap_or(path).to_owned();
+        if path.is_dir() {
+            // A project's file cannot name a link.
+            if !path.is_symlink() {
+                self.test262.get_or_insert(relative);
+            }
+        } else if SKIP_LISTS.iter().any(|list| path.ends_with(list)) {
+            self.skip_lists.push(relative);
+        } else if path.ends_with(QUICKJS_ERRORS) {
+            self.expectations.push(relative);
+        } else if has_execute_bit(path) && suite_of_file(path).is_none() {
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            if name
+                .split('.')
+                .skip(1)
+                .any(|extension| matches!(extension, "so" | "dylib" | "dll" | "js" | "sh" | "py"))
+            {
+                return;
+            }
+            if is_google_test(path) {
+                let has_namesake = self
+                    .gtest
+                    .iter()
+                    .any(|known| known.file_name() == path.file_name());
+                let list = if has_namesake {
+                    &mut self.namesakes
+                } else {
+                    &mut self.gtest
+                };
+                list.push(relative);
+            } else if is_named_like_shell(path, root) {
+                self.shells.push(relative);
+            }
+        }
+    }
+
+    /// Whether the project is to run test262: it has that, or an engine and no other tests.
+    fn wants_test262(&self) -> bool {
+        self.test262.is_some()
+            || !self.skip_lists.is_empty()
+            || !self.shells.is_empty() && self.gtest.is_empty() && !self.has_suites
+    }
+
+    /// Returns the directory in which test262 is, or is to be.
+    fn checkout(&self) -> &Path {
+        self.test262.as_deref().unwrap_or(Path::new("test262"))
+    }
+
+    /// Returns the text of `runner.toml`.
+    fn settings(&self) -> String {
+        let quoted = |path: &Path| Value::from(path.display().to_string());
+        let list =
+            |paths: &[PathBuf]| Value::Array(paths.iter().map(|path| quoted(path)).collect());
+        let mut text = "# The tests of this project, for Flotilla's `runner`. Each key is an option of `runner --help-all`.\n".to_owned();
+        let mut add =
+            |comment: &str, line: String| text.push_str(&format!("\n# {comment}\n{line}\n"));
+        if self.wants_test262() && !self.has_users_test262 {
+            add(
+                "The checkout of test262.",
+                format!("test262 = {}", quoted(self.checkout())),
+            );
+        }
+        let engine = "The engine to test: a path, or a name in PATH.";
+        match self.shells.first() {
+            // A name alone would be looked for in PATH whenever the engine is not built.
+            Some(shell) if shell.iter().count() == 1 && shell.is_file() => add(
+                engine,
+                format!("shell = {}", quoted(&Path::new(".").join(shell))),
+            ),
+            Some(shell) => add(engine, format!("shell = {}", quoted(shell))),
+            None if self.wants_test262() => add(engine, "# shell = \"build/myjs\"".into()),
+            None => {}
+        }
+        if self.has_host {
+            add(
+                "How test262 runs on it; see `runner host --help`.",
+                format!("host = {HOST:?}"),
+            );
+        }
+        if !self.gtest.is_empty() {
+            add(
+                "GoogleTest binaries. Each is a suite. Add new ones here: only these run.",
+                format!("gtest = {}", list(&self.gtest)),
+            );
+        }
+        if !self.skip_lists.is_empty() {
+            add(
+                "Tests and features to skip.",
+                format!("skip-list = {}", list(&self.skip_lists)),
+            );
+        }
+        let expectations = [&self.expectations[..], &[KNOWN_FAILURES.into()]].concat();
+        add(
+            "Tests that are known to fail. Later files override earlier ones.",
+            format!("expectations = {}", list(&expectations)),
+        );
+        text
+    }
+
+    /// Returns what the user should do next, each with its reason.
+    fn next_steps(&self, root: &Path) -> Vec<(String, String)> {
+        let mut steps = Vec::new();
+        if self.wants_test262()
+            && !self.has_users_test262
+            && !is_test262(&root.join(self.checkout()))
+        {
+            steps.push((
+                test262_fetch_command(&root.into(), self.checkout()),
+                "test262 is not here yet".into(),
+            ));
+        }
+        let edit = format!("set `shell` in {SETTINGS_FILE}");
+        match &self.shells[..] {
+            [] if self.wants_test262() => steps.push((
+                edit,
+                "no engine was found, so the built-in QuickJS would be tested".into(),
+            )),
+            [_, other, ..] => steps.push((
+                edit,
+                format!(
+                    "only if the engine is another one, such as {}",
+                    other.display()
+                ),
+            )),
+            _ => {}
+        }
+        for binary in &self.namesakes {
+            steps.push((
+                format!("write a suite.toml for {}", binary.display()),
+                "it is left out, as another binary has its name; see 'runner help suites'".into(),
+            ));
+        }
+        steps.push((
+            format!("runner --write-expectations {KNOWN_FAILURES}"),
+            "run all tests, and record those that fail".into(),
+        ));
+        steps.push((
+            "runner".into(),
+            "the command for CI: green until a result changes".into(),
+        ));
+        steps
+    }
+}
+
+/// Whether a program is named like a shipped host, like its project, or after JavaScript.
+fn is_named_like_shell(program: &Path, root: &Path) -> bool {
+    let name = program.file_stem().unwrap_or_default();
+    Host::kind_of_shell(program).is_some()
+        || Some(name) == root.file_name()
+        || name.to_string_lossy().replace("json", "").contains("js")
+}

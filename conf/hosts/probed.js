@@ -1,0 +1,15 @@
+// test262 needs `print` and `$262`. What the shell lacks of them is made here, as far as JavaScript can.
+(function (global) {
+  function define(name, value) {
+    if (!Object.defineProperty) global[name] = value;
+    else Object.defineProperty(global, name, { value: value, writable: true, enumerable: false, configurable: true });
+  }
+  if (typeof print !== "function") define("print", function (text) { console.log(String(text)); });
+  var transfer = typeof ArrayBuffer === "function" && ArrayBuffer.prototype.transfer;
+  if (typeof $262 === "undefined") define("$262", {
+    global: global,
+    gc: global.gc,
+    // A detached buffer stays detached.
+    detachArrayBuffer: transfer ? function (buffer) { if (!buffer.detached) transfer.call(buffer); } : undefined
+  });
+})(typeof globalThis === "object" ? globalThis : this || Function("return this")());

@@ -1,0 +1,176 @@
+//! Small tests of a host, one for each part of test262's host interface (INTERPRETING.md).
+
+/// A test of a host.
+#[derive(Clone, Copy, Debug)]
+pub struct HostCheck {
+    /// What works if it ends as it should.
+    pub title: &'static str,
+    /// The test's frontmatter.
+    pub matter: &'static str,
+    /// The test's code, in ES5 unless it is about something newer.
+    pub code: &'static str,
+    /// True if a host is wrong to let it pass.
+    pub must_fail: bool,
+}
+
+impl HostCheck {
+    /// Whether no verdict can be trusted if the check fails.
+    pub fn is_essential(&self) -> bool {
+        // A test that must not parse throws something else if it does, so the phase of its error is a refinement.
+        (self.must_fail && self.matter != PARSE) || self.title == SCRIPT.title
+    }
+}
+
+const fn passes(title: &'static str, matter: &'static str, code: &'static str) -> HostCheck {
+    HostCheck {
+        title,
+        matter,
+        code,
+        must_fail: false,
+    }
+}
+
+const fn fails(title: &'static str, matter: &'static str, code: &'static str) -> HostCheck {
+    HostCheck {
+        title,
+        matter,
+        code,
+        must_fail: true,
+    }
+}
+
+/// The files that the checks have instead of a checkout.
+pub const FILES: [(&str, &str); 4] = [
+    (
+        "harness/assert.js",
+        "function assert(holds) { if (holds !== true) throw new Test262Error('an assertion failed'); }",
+    ),
+    (
+        "harness/sta.js",
+        "function Test262Error(message) { this.message = message; }\n\
+         Test262Error.prototype.toString = function () { return 'Test262Error: ' + this.message; };",
+    ),
+    (
+        "harness/doneprintHandle.js",
+        "function $DONE(error) { print(error ? 'Test262:AsyncTestFailure:' + error : 'Test262:AsyncTestComplete'); }",
+    ),
+    ("test/one_FIXTURE.js", "export var one = 1;"),
+];
+
+const PARSE: &str = "negative: {phase: parse, type: SyntaxError}";
+const MODULE: &str = "flags: [module]";
+
+pub const SCRIPT: HostCheck = passes("scripts, and print()", "flags: [async]", "$DONE();");
+pub const FAILURE: HostCheck = fails("a failed assertion fails its test", "", "assert(false);");
+// Some shells print the line of an error. The comments mislead a pattern that takes the name from there.
+pub const OWN_ERROR: HostCheck = passes(
+    "a Test262Error is named",
+    "negative: {phase: runtime, type: Test262Error}",
+    "throw new Test262Error('on purpose'); // no RangeError: here",
+);
+pub const ENGINE_ERROR: HostCheck = passes(
+    "a TypeError is named",
+    "negative: {phase: runtime, type: TypeError}",
+    "null.property; // no RangeError: here",
+);
+pub const SYNTAX_ERROR: HostCheck = passes(
+    "a syntax error is named",
+    PARSE,
+    "var = ; // no RangeError: here",
+);
+pub const REJECTION: HostCheck = passes(
+    "an unhandled rejection is no error",
+    "",
+    "Promise.reject(1);",
+);
+pub const IMPORT: HostCheck = passes(
+    "modules",
+    "flags: [module, async]",
+    "import { one } from './one_FIXTURE.js';\nassert(one === 1 && this === undefined);\n$DONE();",
+);
+pub const MODULE_FAILURE: HostCheck = fails(
+    "a failed assertion fails a module",
+    MODULE,
+    "assert(false);",
+);
+
+/// All checks, the basic ones first.
+pub const ALL: &[HostCheck] = &[
+    SCRIPT,
+    FAILURE,
+    fails("a syntax error fails its test", "", "var = ;"),
+    OWN_ERROR,
+    ENGINE_ERROR,
+    SYNTAX_ERROR,
+    fails(
+        "a thrown SyntaxError is told from the parser's",
+        PARSE,
+        "throw new SyntaxError('late');",
+    ),
+    passes(
+        "tests are global scripts",
+        "",
+        "var own = 1;\nassert(Function('return this')().own === 1);",
+    ),
+    passes(
+        "strict mode",
+        "flags: [onlyStrict]",
+        "assert((function () { return this; })() === undefined);",
+    ),
+    passes(
+        "promise jobs run",
+        "flags: [async]",
+        "Promise.resolve().then($DONE);",
+    ),
+    REJECTION,
+    IMPORT,
+    MODULE_FAILURE,
+    passes(
+        "an error in linking modules is named",
+        "flags: [module]\nnegative: {phase: resolution, type: SyntaxError}",
+        "import { none } from './one_FIXTURE.js';",
+    ),
+    passes(
+        "import()",
+        "flags: [async]",
+        "import('./one_FIXTURE.js').then(function () { $DONE(); }, $DONE);",
+    ),
+    passes(
+        "$262.global",
+        "",
+        "assert($262.global === Function('return this')());",
+    ),
+    passes(
+        "$262.evalScript",
+        "",
+        "$262.evalScript('var seen = 1;');\nassert(seen === 1);",
+    ),
+    passes(
+        "$262.createRealm",
+        "",
+        "assert($262.createRealm().global.Array !== Array);",
+    ),
+    passes(
+        "$262.detachArrayBuffer",
+        "",
+        "var buffer = new ArrayBuffer(8);\n$262.detachArrayBuffer(buffer);\nassert(buffer.byteLength === 0);",
+    ),
+    passes("$262.gc", "", "$262.gc();"),
+    passes(
+        "$262.agent",
+        "",
+        "$262.agent.start('$262.agent.report(1); $262.agent.leaving();');\n\
+         while ($262.agent.getReport() === null) $262.agent.sleep(10);",
+    ),
+    passes(
+        "$262.IsHTMLDDA",
+        "features: [IsHTMLDDA]",
+        "assert($262.IsHTMLDDA !== undefined && $262.IsHTMLDDA == null);",
+    ),
+    passes(
+        "$262.AbstractModuleSource",
+        "",
+        "assert(typeof $262.AbstractModuleSource === 'function');",
+    ),
+    passes("Intl", "", "assert(typeof Intl === 'object');"),
+];

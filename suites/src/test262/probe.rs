@@ -1,0 +1,557 @@
+//! Finds out how test262 can run on a shell that has no host, and writes that down as a host file.
+//!
+//! The probe first asks the shell what it has, with one script. That may show a shell for which a host is shipped.
+//! Otherwise the probe drafts hosts, and keeps what passes the [checks](super::checks). These run through the same templates
+//! and the same judge as real tests, so that a draft is never better here than in a run. What no draft can do is skipped.
+
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::ffi::OsString;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use flotilla_messages::recipe::{Assembled, harness_path};
+use flotilla_messages::untrusted::{LONG, untrusted_lines};
+use flotilla_messages::{Arg, Judge, ListCommand, Outcome, Output, Program};
+use flotilla_os::{ReadRoot, WriteRoot};
+use tempfile::TempDir;
+
+use super::case::TestSource;
+use super::checks::{self, HostCheck};
+use super::frontmatter::Frontmatter;
+use super::host::{Host, PROBED};
+use super::{TIMEOUT, facts};
+use crate::kind::RunFacts;
+use crate::kit::error::{HostError, OpenError, ProbeError};
+use crate::kit::options::{Listings, Options};
+
+/// The time limit of each script. A shell in Java takes seconds to start on a busy machine.
+const MAX_TIME: Duration = Duration::from_secs(20);
+/// The number of bytes that a script may print.
+const MAX_OUTPUT: usize = 1 << 20;
+
+/// The prelude of all drafts.
+const PRELUDE: &str = include_str!("../../../conf/hosts/probed.js");
+/// Patterns for uncaught errors, the strictest first: the name begins a line, follows the word "uncaught", or stands
+/// anywhere before a colon. Some shells do not name a SyntaxError.
+const ERROR_PATTERNS: [&str; 3] = [
+    r"^(?P<type>(?:[A-Z]\w*)?Error)\b",
+    r"(?i:uncaught).*?\b(?P<type>(?:[A-Z]\w*)?Error)\b|(?P<SyntaxError>(?i:syntax error|parse error))",
+    r"(?P<type>(?:[A-Z]\w*)?Error)(?:[:\x1b]| \{|$)|(?P<SyntaxError>(?i:syntax error|parse error)|:\d+: error: )",
+];
+/// The pattern for a shell that fails after an unhandled rejection.
+const REJECTION_PATTERN: &str = r"(?P<rejection>(?i:unhandled.*reject|uncaught \(in promise\)))";
+/// The options by which shells are told to run a module.
+const MODULE_OPTIONS: [&str; 2] = ["--module", "-m"];
+/// The members of `$262` that need the engine's help, each with what tests have besides its name if they use it: a feature,
+/// or a file of the harness.
+const MEMBERS: [(&str, &[&str], &[&str]); 7] = [
+    ("createRealm", &["cross-realm"], &[]),
+    ("evalScript", &[], &[]),
+    ("detachArrayBuffer", &[], &["detachArrayBuffer.js"]),
+    ("gc", &["host-gc-required"], &[]),
+    ("agent", &[], &["atomicsHelper.js"]),
+    ("IsHTMLDDA", &["IsHTMLDDA"], &[]),
+    (
+        "AbstractModuleSource",
+        &["source-phase-imports-module-source"],
+        &[],
+    ),
+];
+/// An expression that is true if the main agent may not block.
+const CANNOT_BLOCK: &str = "typeof Atomics === 'object' && (function () { \
+    try { Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 1, 0); } catch (error) { return true; } })()";
+
+/// Returns the host of a run: the one that is named, that of the shell's name, or else what a probe finds. In the last case
+/// it comes with a line for the user.
+///
+/// # Errors
+/// A host that cannot be read, or a shell on which tests cannot run.
+pub fn host_of(run: &RunFacts) -> Result<(Host, Option<String>), HostError> {
+    let shell = match (&run.options.host, run.engine()) {
+        (Some(name), _) => return Ok((Host::named(name)?, None)),
+        (None, Program::Builtin) => return Ok((Host::builtin()?, None)),
+        (None, Program::Shell(shell)) => shell.relative(),
+    };
+    if let Some(kind) = Host::kind_of_shell(Path::new(&shell)) {
+        return Ok((Host::named(kind)?, None));
+    }
+    match ShellProbe::for_run(run)?.find()? {
+        Finding::Shipped(kind) => Ok((Host::named(kind)?, None)),
+        Finding::Drafted(draft) => {
+            let lacks = draft.lacks();
+            let note = (!lacks.is_empty()).then(|| {
+                format!("tests are skipped that need what a probe did not find in {shell}: {}; 'runner host init' writes that down", lacks.join(", "))
+            });
+            Ok((draft.host()?, note))
+        }
+    }
+}
+
+/// What a probe has found.
+enum Finding {
+    /// The shell is that of this shipped host.
+    Shipped(&'static str),
+    /// This host runs tests on it.
+    Drafted(Draft),
+}
+
+/// A host for a shell that runs one file.
+#[derive(Clone, Debug, Default)]
+struct Draft {
+    /// The pattern for uncaught errors, without flags.
+    error: String,
+    /// The phases of errors that the pattern cannot name.
+    unnamed: Vec<&'static str>,
+    /// The section `[module]`, if modules can run.
+    module: Option<String>,
+    /// The names of the facts that hold for the shell.
+    facts: Vec<String>,
+}
+
+impl Draft {
+    fn has(&self, fact: &str) -> bool {
+        self.facts.iter().any(|own| own == fact)
+    }
+
+    fn missing_members(&self) -> Vec<String> {
+        let missing = MEMBERS.iter().filter(|(member, ..)| !self.has(member));
+        missing
+            .map(|(member, ..)| format!("$262.{member}"))
+            .collect()
+    }
+
+    /// Returns what the shell lacks, so that tests are skipped.
+    fn lacks(&self) -> Vec<String> {
+        let mut lacks = Vec::new();
+        if self.module.is_none() {
+            lacks.push("modules".into());
+        }
+        if !self.has("Intl") {
+            lacks.push("Intl".into());
+        }
+        if !self.unnamed.is_empty() {
+            lacks.push("names of errors".into());
+        }
+        lacks.extend(self.missing_members());
+        lacks
+    }
+
+    fn host(&self) -> Result<Host, HostError> {
+        Host::parse(PROBED, &self.text(), |_| Ok(String::new()))
+    }
+
+    /// Returns the host file.
+    fn text(&self) -> String {
+        let mut text = format!(
+            include_str!("../../../conf/hosts/probed.toml.in"),
+            can_block = !self.has("cannot-block"),
+            error = self.error,
+            prelude = PRELUDE,
+            module = self.module.as_deref().unwrap_or(
+                "# The probe found no way. If the shell has one, write it down like this:\n\
+                 # [module]\n# args = [\"%{compiled}\", \"--module\", \"%{test}\"]\n# file = \"%{prelude}%{harness}\"\n"
+            ),
+        );
+        let mut leave_out = |keys: String, reason: &str| {
+            text.push_str(&format!("\n[[left-out]]\n{keys}\nreason = \"{reason}\"\n"));
+        };
+        if !self.has("Intl") {
+            leave_out(
+                r#"below = ["intl402", "staging/intl402"]"#.into(),
+                "the shell has no Intl",
+            );
+        }
+        if !self.unnamed.is_empty() {
+            leave_out(
+                format!("negative = {:?}", self.unnamed),
+                "the shell's output does not name the error that they expect",
+            );
+        }
+        for (member, features, includes) in MEMBERS.iter().filter(|(member, ..)| !self.has(member))
+        {
+            let mut keys = format!("mentions = [\"$262.{member}\"]");
+            for (key, values) in [("features", features), ("includes", includes)] {
+                if !values.is_empty() {
+                    keys.push_str(&format!("\n{key} = {values:?}"));
+                }
+            }
+            leave_out(keys, &format!("the shell has no $262.{member}"));
+        }
+        text
+    }
+}
+
+/// Returns the ways to run a module, each as the section of a host file. The harness must be a global script in all.
+fn module_sections() -> impl Iterator<Item = String> {
+    MODULE_OPTIONS.into_iter().flat_map(|option| {
+        [
+            format!("[module]\nargs = [\"%{{compiled}}\", \"{option}\", \"%{{test}}\"]\nfile = \"%{{prelude}}%{{harness}}\"\n"),
+            format!(
+                "[module]\nargs = [\"{option}\", \"%{{compiled}}\"]\n\
+                 file = '(0, eval)(\"%{{quoted-prelude}}%{{quoted-harness}}\"); await import(\"%{{quoted-path}}\");'\n"
+            ),
+        ]
+    })
+}
+
+/// Runs small scripts on a shell.
+pub struct ShellProbe {
+    /// The shell, relative to the root.
+    shell: String,
+    /// The words before those of a host.
+    command: Vec<OsString>,
+    listings: Listings,
+    /// A stand-in for a checkout.
+    dir: TempDir,
+    /// The same directory. A confined shell may leave links there.
+    files: WriteRoot,
+    /// What each command did with its files. Drafts that differ only in their patterns share these.
+    outputs: RefCell<HashMap<Attempt, Output>>,
+}
+
+/// The arguments of a script, its text, and that of its harness.
+type Attempt = (Vec<OsString>, Vec<u8>, Option<Vec<u8>>);
+
+impl ShellProbe {
+    /// Returns a host file for the shell of these options.
+    ///
+    /// # Errors
+    /// Tests cannot run on the shell.
+    pub fn host_file(options: Options) -> Result<String, OpenError> {
+        Ok(match Self::for_run(&facts(options, TIMEOUT)?)?.find()? {
+            Finding::Drafted(draft) => draft.text(),
+            Finding::Shipped(kind) => format!(
+                "# The shell is that of a shipped host, which `runner host show {kind}` prints. Keys and sections that you add\n\
+                 # here replace those, except for [flags] and [[left-out]], which are added.\nextends = \"{kind}\"\n"
+            ),
+        })
+    }
+
+    /// Runs all checks on the shell and the host of these options. Returns the title of each, and why it failed, if it did.
+    ///
+    /// # Errors
+    /// There is no host, or the shell does not start.
+    pub fn check_host(options: Options) -> Result<Vec<(HostCheck, Option<String>)>, OpenError> {
+        let run = facts(options, TIMEOUT)?;
+        let probe = Self::for_run(&run)?;
+        let (host, _) = host_of(&run)?;
+        let checked = |check: &HostCheck| Ok((*check, probe.problem(&host, check)?));
+        // If modules cannot run, none can pass wrongly.
+        let applies = |check: &&HostCheck| {
+            host.module.is_some() || check.title != checks::MODULE_FAILURE.title
+        };
+        checks::ALL.iter().filter(applies).map(checked).collect()
+    }
+
+    fn for_run(run: &RunFacts) -> Result<Self, HostError> {
+        let Program::Shell(program) = run.engine() else {
+            return Err(HostError::Probe {
+                shell: "the built-in shell".into(),
+                source: ProbeError::Builtin,
+            });
+        };
+        let shell = program.relative();
+        let mut command: Vec<OsString> = run.prefix.iter().map(OsString::from).collect();
+        command.push(program.resolve(run.root()));
+        command.extend(run.build.extra_flags.iter().map(OsString::from));
+        let (dir, files) = create_files(run.root()).map_err(|error| HostError::Probe {
+            shell: shell.clone(),
+            source: error.into(),
+        })?;
+        Ok(Self {
+            shell,
+            command,
+            listings: run.options.listings.clone(),
+            dir,
+            files,
+            outputs: RefCell::default(),
+        })
+    }
+
+    fn error(&self, source: impl Into<ProbeError>) -> HostError {
+        HostError::Probe {
+            shell: self.shell.clone(),
+            source: source.into(),
+        }
+    }
+
+    fn find(&self) -> Result<Finding, HostError> {
+        let signs = Host::signs();
+        let mut draft = Draft {
+            error: ERROR_PATTERNS[0].into(),
+            facts: self.survey(&signs)?,
+            ..Draft::default()
+        };
+        for (kind, _) in signs.iter().filter(|(kind, _)| draft.has(kind)) {
+            // A program that embeds an engine looks like its shell, but has other options.
+            let host = Host::named(kind)?;
+            if self.works(&host, &[checks::SCRIPT, checks::FAILURE])? {
+                return Ok(Finding::Shipped(kind));
+            }
+        }
+        self.find_errors(&mut draft)?;
+        if draft.has("Promise") {
+            self.find_rejections(&mut draft)?;
+        }
+        if draft.has("Symbol") {
+            self.find_modules(&mut draft)?;
+        }
+        Ok(Finding::Drafted(draft))
+    }
+
+    /// Asks the shell what it has. Returns the names of the facts that hold, among them those of `signs`.
+    fn survey(&self, signs: &[(&str, String)]) -> Result<Vec<String>, HostError> {
+        const MARK: &str = "Flotilla:Has:";
+        let mut facts = signs.to_vec();
+        facts.extend(
+            ["Intl", "Promise", "Symbol"]
+                .map(|name| (name, format!("typeof {name} !== 'undefined'"))),
+        );
+        facts.extend(MEMBERS.map(|(member, ..)| (member, format!("$262.{member} !== undefined"))));
+        facts.extend([
+            ("cannot-block", CANNOT_BLOCK.into()),
+            ("end", "true".into()),
+        ]);
+        let mut script = PRELUDE.to_owned();
+        for (name, holds) in &facts {
+            script.push_str(&format!(
+                "try {{ if ({holds}) print('{MARK}{name}'); }} catch (error) {{}}\n"
+            ));
+        }
+
+        let output = self.run(
+            &[Arg::Compiled],
+            Assembled {
+                file: script.into(),
+                harness: None,
+            },
+        )?;
+        let stdout = output.stdout.text();
+        let found: Vec<String> = stdout
+            .lines()
+            .filter_map(|line| line.trim_end().strip_prefix(MARK))
+            .map(String::from)
+            .collect();
+        if output.timed_out {
+            Err(self.error(ProbeError::Hangs(self.time_limit().as_secs())))
+        } else if !output.exit.success() {
+            Err(self.error(ProbeError::Fails(output.exit, printed(&output))))
+        } else if found.last().is_none_or(|last| last != "end") {
+            Err(self.error(ProbeError::Silent(printed(&output))))
+        } else {
+            Ok(found)
+        }
+    }
+
+    /// Checks that errors show in the exit code, and chooses the pattern that names most of them.
+    fn find_errors(&self, draft: &mut Draft) -> Result<(), HostError> {
+        for (check, what) in [
+            (checks::OWN_ERROR, "an uncaught exception"),
+            (checks::ENGINE_ERROR, "an uncaught TypeError"),
+            (checks::SYNTAX_ERROR, "a syntax error"),
+        ] {
+            if self
+                .sound_output(&draft.host()?, &check)?
+                .is_some_and(|output| output.exit.success())
+            {
+                return Err(self.error(ProbeError::AlwaysSucceeds(what)));
+            }
+        }
+        let mut drafts = Vec::new();
+        for pattern in ERROR_PATTERNS {
+            let mut tried = Draft {
+                error: pattern.into(),
+                ..draft.clone()
+            };
+            let host = tried.host()?;
+            if !self.works(&host, &[checks::OWN_ERROR, checks::ENGINE_ERROR])? {
+                tried.unnamed.push("runtime");
+            }
+            if !self.works(&host, &[checks::SYNTAX_ERROR])? {
+                tried.unnamed.extend(["parse", "resolution"]);
+            }
+            drafts.push(tried);
+        }
+        if let Some(best) = drafts.into_iter().min_by_key(|tried| tried.unnamed.len()) {
+            *draft = best;
+        }
+        Ok(())
+    }
+
+    /// Adds the pattern for unhandled rejections if the shell needs it, and if it does not hide other errors.
+    fn find_rejections(&self, draft: &mut Draft) -> Result<(), HostError> {
+        if self.works(&draft.host()?, &[checks::REJECTION])? {
+            return Ok(());
+        }
+        let tried = Draft {
+            error: format!("{REJECTION_PATTERN}|{}", draft.error),
+            ..draft.clone()
+        };
+        if self.works(&tried.host()?, &[checks::REJECTION, checks::FAILURE])? {
+            *draft = tried;
+        }
+        Ok(())
+    }
+
+    /// Adds the first way to run modules that works.
+    fn find_modules(&self, draft: &mut Draft) -> Result<(), HostError> {
+        for section in module_sections() {
+            let tried = Draft {
+                module: Some(section),
+                ..draft.clone()
+            };
+            if self.works(&tried.host()?, &[checks::IMPORT, checks::MODULE_FAILURE])? {
+                *draft = tried;
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether all of these checks end as they should.
+    fn works(&self, host: &Host, checks: &[HostCheck]) -> Result<bool, HostError> {
+        for check in checks {
+            self.sound_output(host, check)?;
+            if let Some(problem) = self.problem(host, check)? {
+                log::debug!(
+                    "the host {} fails the check '{}': {problem}",
+                    host.kind,
+                    check.title
+                );
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Returns the output of a check. A crash or a hang is an error: it must not pass for a feature that the shell lacks.
+    fn sound_output(&self, host: &Host, check: &HostCheck) -> Result<Option<Output>, HostError> {
+        let Some((judge, output)) = self.attempt(host, check)? else {
+            return Ok(None);
+        };
+        if output.timed_out || judge.crashed(&output) {
+            let how = if output.timed_out { "hangs" } else { "crashes" };
+            return Err(self.error(ProbeError::Breaks(how, check.code)));
+        }
+        Ok(Some(output))
+    }
+
+    /// Returns why a check does not end as it should, if so.
+    fn problem(&self, host: &Host, check: &HostCheck) -> Result<Option<String>, HostError> {
+        let Some((judge, output)) = self.attempt(host, check)? else {
+            return Ok(Some("the host has no section [module]".into()));
+        };
+        let judged = flotilla_judge::judge(&judge, &output, None);
+        Ok(match (judged.outcome == Outcome::Pass, check.must_fail) {
+            (true, true) => Some("the test passes".into()),
+            (false, false) => Some(judged.why.unwrap_or_else(|| judged.outcome.to_string())),
+            _ => None,
+        })
+    }
+
+    /// Runs a check. Returns its judge and its output; `None` if the host cannot run such tests.
+    fn attempt(
+        &self,
+        host: &Host,
+        check: &HostCheck,
+    ) -> Result<Option<(Judge, Output)>, HostError> {
+        const FILE: &str = "test/check.js";
+        let root = ReadRoot::confined(self.dir.path(), []).map_err(|error| self.error(error))?;
+        let text = format!("/*---\n{}\n---*/\n{}\n", check.matter, check.code);
+        self.files
+            .replace(FILE.as_ref(), text.as_bytes())
+            .map_err(|error| self.error(error))?;
+        let source = TestSource {
+            matter: Frontmatter::read(text.as_bytes()).unwrap_or_default(),
+            file: FILE.into(),
+            ..TestSource::default()
+        };
+        // This fails only for includes, of which checks have none.
+        let Ok(Some(half)) = source.half(host, source.matter.has_flag("onlyStrict"), &root) else {
+            return Ok(None);
+        };
+        let mut files = half
+            .recipe
+            .assemble(&root, |path| root.read(path))
+            .map_err(|error| self.error(error.source))?;
+        // A module runs in place, so its text is not in the files by which attempts are told apart.
+        files.file.extend(format!("\n// {}\n", check.title).bytes());
+        Ok(Some((half.judge, self.run(&half.args, files)?)))
+    }
+
+    fn time_limit(&self) -> Duration {
+        self.listings.limit(Instant::now()).0.min(MAX_TIME)
+    }
+
+    /// Runs the shell on a file and its harness, unless that was done before.
+    fn run(&self, args: &[Arg], files: Assembled) -> Result<Output, HostError> {
+        const COMPILED: &str = "test/compiled.js";
+        let compiled = self.dir.path().join(COMPILED);
+        let harness = harness_path(&compiled);
+        let mut argv = self.command.clone();
+        argv.extend(args.iter().map(|arg| match arg {
+            Arg::Compiled => compiled.clone().into(),
+            Arg::Harness => harness.clone().into(),
+            arg => arg.resolve(self.dir.path()),
+        }));
+        let attempt = (argv.clone(), files.file.clone(), files.harness.clone());
+        if let Some(output) = self.outputs.borrow().get(&attempt) {
+            return Ok(output.clone());
+        }
+        self.files
+            .replace(COMPILED.as_ref(), &files.file)
+            .map_err(|error| self.error(error))?;
+        self.files
+            .replace(
+                &harness_path(COMPILED.as_ref()),
+                &files.harness.unwrap_or_default(),
+            )
+            .map_err(|error| self.error(error))?;
+        let command = ListCommand {
+            argv,
+            env: Default::default(),
+            unset_env: Vec::new(),
+            timeout: self.time_limit(),
+            max_output: MAX_OUTPUT,
+        };
+        let output = Output::from(
+            self.listings
+                .run(&command)
+                .map_err(|error| self.error(error))?,
+        );
+        self.outputs.borrow_mut().insert(attempt, output.clone());
+        Ok(output)
+    }
+}
+
+/// Creates the directory with the files of the checks.
+fn create_files(root: &ReadRoot) -> std::io::Result<(TempDir, WriteRoot)> {
+    // A sandbox sees the tree, but has a temporary directory of its own.
+    let parent = if root.is_confined() {
+        root.to_path_buf()
+    } else {
+        std::env::temp_dir()
+    };
+    let dir = TempDir::with_prefix_in(".flotilla-probe-", parent)?;
+    let files = WriteRoot::open(dir.path())?;
+    files.create_dirs("harness".as_ref())?;
+    files.create_dirs("test".as_ref())?;
+    for (name, text) in checks::FILES {
+        files.replace(name.as_ref(), text.as_bytes())?;
+    }
+    Ok((dir, files))
+}
+
+/// Returns the beginning of what a shell has printed, on indented lines of its own.
+fn printed(output: &Output) -> String {
+    const MAX_LINES: usize = 8;
+    let text = untrusted_lines(
+        format!("{}{}", output.stderr.text(), output.stdout.text()),
+        LONG,
+    );
+    text.lines()
+        .take(MAX_LINES)
+        .map(|line| format!("\n    | {line}"))
+        .collect()
+}

@@ -1,0 +1,128 @@
+//! test262 on shells that have no host, and `runner host`.
+
+use std::fs;
+
+use support::test262::{checkout, verdicts};
+use support::{Fixture, runner_path, says};
+
+/// Adds a shell `myjs`: a script that may use `$JS`, a real engine.
+fn with_shell(tree: Fixture, script: &str) -> Fixture {
+    tree.program(
+        "myjs",
+        format!("#!/bin/sh\nJS='{} shell'\n{script}\n", runner_path()),
+    );
+    tree
+}
+
+#[test]
+fn an_unknown_shell_gets_the_verdicts_of_a_known_one_or_skips_with_a_reason() {
+    let tree = with_shell(checkout(), "exec $JS \"$1\"");
+    let ran = tree.subcommand(&["--shell", "./myjs", "-p", "verbose"]);
+    says(&ran, 1, &["a probe did not find in ", "modules, Intl"]);
+    let mut compared = 0;
+    // This shell reports an unhandled rejection just like an exception, and in a single file the harness is strict too.
+    let beyond_any_host = ["built-ins/Array/unhandled", "language/directive"];
+    for (name, passes) in verdicts().filter(|(name, _)| !beyond_any_host.contains(name)) {
+        for line in ran
+            .stdout()
+            .lines()
+            .filter(|line| line.starts_with(&format!("test262/{name} ")))
+        {
+            assert_eq!(line.ends_with(": pass"), passes, "{line}");
+            compared += 1;
+        }
+    }
+    assert!(compared > 20, "{}", ran.all());
+}
+
+#[test]
+fn nothing_passes_on_a_shell_that_cannot_tell_a_failure() {
+    for (script, reason) in [
+        ("exec sleep 100", "did not end"),
+        ("kill -SEGV $$", "signal 11"),
+        ("cat", "standard input"),
+        (
+            "[ \"$1\" = -m ] && kill -SEGV $$; exec $JS \"$1\"",
+            "it crashes on this script",
+        ),
+        ("$JS \"$1\"; exit 0", "an uncaught exception"),
+    ] {
+        let tree = with_shell(checkout(), script);
+        let limit = if script.contains("sleep") { "1" } else { "60" };
+        let ran = tree.subcommand(&["--shell", "./myjs", "--list-timeout", limit]);
+        says(&ran, 5, &["cannot run test262 on ", reason]);
+        assert!(!ran.stdout().contains("passed"), "{}", ran.all());
+    }
+}
+
+#[test]
+fn a_written_host_is_that_of_the_probe_and_can_be_checked() {
+    let tree = with_shell(checkout(), "exec $JS \"$1\"");
+    says(
+        &tree.subcommand(&["host", "init", "./myjs"]),
+        0,
+        &["Wrote host.toml"],
+    );
+    says(
+        &tree.subcommand(&["host", "init", "./myjs"]),
+        2,
+        &["host.toml exists"],
+    );
+    let list = |more: &[&str]| {
+        tree.subcommand(&[&["list", "--shell", "./myjs"], more].concat())
+            .stdout()
+    };
+    assert_eq!(list(&["--host", "host.toml"]), list(&[]));
+
+    let check = || tree.subcommand(&["host", "check", "./myjs", "--host", "host.toml"]);
+    says(&check(), 0, &["yes  a TypeError is named", "no   modules"]);
+    let text = fs::read_to_string(tree.path("host.toml")).unwrap();
+    tree.file(
+        "host.toml",
+        text.replace(
+            "%{harness}%{test}\"\n\n",
+            "%{harness}try { %{test} } catch (error) {}\"\n\n",
+        ),
+    );
+    says(
+        &check(),
+        1,
+        &[
+            "no   a failed assertion fails its test",
+            "cannot be trusted",
+        ],
+    );
+}
+
+#[test]
+fn a_renamed_node_gets_its_shipped_host() {
+    let Ok(node) = which::which("node") else {
+        return flotilla_messages::for_tests::skipped("node is not in PATH");
+    };
+    let tree = with_shell(Fixture::empty(), &format!("exec {} \"$@\"", node.display()));
+    says(&tree.subcommand(&["host", "init", "./myjs"]), 0, &[]);
+    assert!(
+        fs::read_to_string(tree.path("host.toml"))
+            .unwrap()
+            .contains("extends = \"node\"")
+    );
+}
+
+#[test]
+fn shipped_hosts_are_listed_printed_and_extended_with_flags_for_features() {
+    let tree = checkout();
+    says(&tree.subcommand(&["host"]), 0, &["deno ", "engine262 "]);
+    says(&tree.subcommand(&["host", "show", "qjs"]), 0, &["[script]"]);
+    tree.file(
+        "own.toml",
+        "extends = 'builtin'\n[flags]\nclass = ['--with-classes']\n",
+    );
+    tree.file("test/own/with.js", "/*---\nfeatures: [class]\n---*/");
+    tree.file("test/own/without.js", "/*---\n---*/");
+    let has_flag = |test| {
+        tree.subcommand(&["list", "--json", "--host", "own.toml", test])
+            .stdout()
+            .contains("--with-classes")
+    };
+    assert!(has_flag("own/with") && !has_flag("own/without"));
+}

@@ -1,0 +1,263 @@
+//! Somebody's own repository as the tree: `runner init`, test262 within it, lists of skips, and GoogleTest binaries.
+
+use std::fs;
+
+use support::test262::checkout;
+use support::{Fixture, Ran, copy, runner_path, says};
+
+/// A program that behaves like a GoogleTest binary with the tests `A.good` and `A.bad`.
+const GTEST: &str = "#!/bin/sh\ncase \"$*\" in\n\
+    *gtest_list_tests*) printf 'A.\\n  good\\n  bad\\n';;\n\
+    *gtest_filter=A.good*) echo '[       OK ] A.good (0 ms)';;\n\
+    *) exit 1;;\nesac\n";
+
+/// Returns a repository with test262 in `vendor/test262`, and an engine in `build/myjs`.
+fn project() -> Fixture {
+    let tree = Fixture::empty();
+    copy(&checkout().root(), &tree.path("vendor/test262"));
+    tree.program(
+        "build/myjs",
+        format!("#!/bin/sh\nexec {} shell \"$1\"\n", runner_path()),
+    );
+    tree
+}
+
+fn run_in(tree: &Fixture, dir: &str, args: &[&str]) -> Ran {
+    Ran(tree
+        .in_environment(runner_path())
+        .current_dir(tree.path(dir))
+        .args(args)
+        .output()
+        .unwrap())
+}
+
+#[test]
+fn three_commands_lead_from_a_repository_to_a_green_run() {
+    let tree = project();
+    tree.program("build/unit_tests", GTEST);
+    says(&tree.subcommand(&[]), 2, &["runner init"]);
+    says(
+        &tree.subcommand(&["init"]),
+        0,
+        &[
+            "test262 = \"vendor/test262\"",
+            "shell = \"build/myjs\"",
+            "gtest = [\"build/unit_tests\"]",
+        ],
+    );
+    says(
+        &tree.subcommand(&["--write-expectations", "known-failures.txt"]),
+        1,
+        &["updated known-failures.txt", "a new run would be green"],
+    );
+    says(
+        &tree.subcommand(&[]),
+        0,
+        &["with build/myjs", "failed as expected"],
+    );
+    // Within the checkout, the project's settings still hold.
+    says(
+        &run_in(&tree, "vendor/test262/test", &["built-ins"]),
+        0,
+        &["with build/myjs"],
+    );
+    says(
+        &tree.subcommand(&["--root", "vendor/test262", "language/import"]),
+        0,
+        &["runner.toml is not used"],
+    );
+}
+
+#[test]
+fn init_overwrites_nothing_and_names_the_command_that_fetches_a_submodule() {
+    let tree = Fixture::empty();
+    tree.file(
+        ".gitmodules",
+        "[submodule \"t\"]\n\tpath = deps/t262\n\turl = https://github.com/tc39/test262.git\n",
+    );
+    tree.file("known-failures.txt", "# mine\n");
+    let fetch = "git submodule update --init --checkout deps/t262";
+    says(&tree.subcommand(&["init"]), 0, &[fetch]);
+    says(&tree.subcommand(&[]), 5, &[fetch]);
+    tree.file("runner.toml", "# mine\n");
+    says(&tree.subcommand(&["init"]), 2, &["runner.toml exists"]);
+    for name in ["runner.toml", "known-failures.txt"] {
+        assert_eq!(fs::read_to_string(tree.path(name)).unwrap(), "# mine\n");
+    }
+}
+
+#[test]
+fn init_pins_the_host_of_a_named_engine_and_says_what_it_leaves_out() {
+    says(
+        &Fixture::empty().subcommand(&["init"]),
+        2,
+        &["build the project first"],
+    );
+    let tree = project();
+    tree.program("build/lexer/tests", GTEST);
+    tree.program("build/parser/tests", GTEST);
+    says(
+        &tree.subcommand(&["init", "--shell", "build/myjs"]),
+        0,
+        &[
+            "host = \"host.toml\"",
+            "write a suite.toml for build/parser/tests",
+        ],
+    );
+    tree.file("skip.txt", "feature:clas");
+    says(
+        &tree.subcommand(&["list", "--skip-list", "skip.txt"]),
+        0,
+        &["skip.txt:1: test262 has no feature 'clas'; did you mean 'class'?"],
+    );
+}
+
+#[test]
+fn a_path_into_a_checkout_works_from_outside_but_a_trees_file_cannot_name_one() {
+    let tree = project();
+    let path = "vendor/test262/test/language/import";
+    says(&tree.subcommand(&[path]), 0, &["passed"]);
+    says(
+        &tree.subcommand(&[path, checkout().path("test").to_str().unwrap()]),
+        2,
+        &["a second checkout"],
+    );
+    tree.file("other/runner.toml", "");
+    says(
+        &run_in(&tree, "other", &[&format!("../{path}")]),
+        0,
+        &["passed"],
+    );
+    tree.file("other/runner.toml", "test262 = '../vendor/test262'");
+    says(
+        &run_in(&tree, "other", &[]),
+        2,
+        &["test262 must stay below the root"],
+    );
+}
+
+#[test]
+fn the_lists_of_engines_skip_by_path_and_by_feature() {
+    let tree = Fixture::empty();
+    tree.file("runner.toml", "test262 = 'test262'");
+    tree.file("test262/harness/assert.js", "");
+    tree.file("test262/harness/sta.js", "");
+    for (name, features) in [
+        ("a/runs", "Map"),
+        ("a/needs", "Temporal"),
+        ("b/below", "Map"),
+        ("a/named", "Map"),
+    ] {
+        tree.file(
+            &format!("test262/test/{name}.js"),
+            format!("/*---\nflags: [noStrict]\nfeatures: [{features}]\n---*/"),
+        );
+    }
+    for (file, text) in [
+        ("skip.txt", "test/b/\na/named.js\nfeature:Temporal\n"),
+        (
+            "test262.conf",
+            "[config]\ntestdir=test262/test\n[features]\nMap\nTemporal=skip\n[exclude]\ntest262/test/b/\ntest262/test/a/named.js\n",
+        ),
+        (
+            "config.yaml",
+            "---\nflags:\n  Map: useMap\nskip:\n  features:\n    - Temporal # later\n  paths:\n    - test/b\n  files:\n    - test/a/named.js\n",
+        ),
+        (
+            "test262_config.toml",
+            "commit = 'x'\n[ignored]\nfeatures = ['Temporal']\ntests = ['test/b/', 'test/a/named.js']\n",
+        ),
+        (
+            "skiplist.json",
+            "{\n\"skip_list\": [\"test262/test/b/\", {\"paths\": [\"test262/test/a/named.js\"]}],\n\"unsupported_features\": [\"Temporal\"]}",
+        ),
+    ] {
+        tree.file(file, text);
+        let ran = tree.subcommand(&["list", "--skip-list", file]);
+        assert_eq!(
+            ran.stdout(),
+            "test262/a/runs (default)\n",
+            "{file}: {}",
+            ran.all()
+        );
+    }
+    tree.file("nova.json", "{\"skip\": []}");
+    says(
+        &tree.subcommand(&["--skip-list", "nova.json"]),
+        5,
+        &["test262.conf", "skiplist.json"],
+    );
+}
+
+#[test]
+fn a_google_test_binary_needs_no_file_and_no_other_program_is_run() {
+    let tree = Fixture::empty();
+    tree.program("build/unit_tests", GTEST);
+    says(
+        &tree.subcommand(&["./build/unit_tests", "--junit", "r.xml"]),
+        1,
+        &["  unit_tests/A.bad: FAIL", "2 tests: 1 passed, 1 failed"],
+    );
+    assert!(
+        !fs::read_to_string(tree.path("r.xml"))
+            .unwrap()
+            .contains("v8tests")
+    );
+    says(
+        &tree.subcommand(&["build/unit_tests/A.good"]),
+        0,
+        &["1 test: 1 passed"],
+    );
+
+    tree.program("build/deploy", "#!/bin/sh\ntouch deployed\n");
+    says(
+        &tree.subcommand(&["./build/deploy"]),
+        2,
+        &["is no GoogleTest binary"],
+    );
+    says(
+        &tree.subcommand(&["--gtest", "build/deploy"]),
+        2,
+        &["is no GoogleTest binary"],
+    );
+    assert!(!tree.path("deployed").exists());
+}
+
+#[test]
+fn custom_suites_are_found_in_tests_with_a_plain_timeout_and_build() {
+    let tree = Fixture::empty();
+    tree.program("build/unit_tests", GTEST);
+    tree.file(
+        "tests/unit/suite.toml",
+        "kind = 'gtest'\nprogram = '{build}/unit_tests'\ntimeout = 7",
+    );
+    assert_eq!(
+        tree.subcommand(&["list"]).stdout(),
+        "unit/A.bad\nunit/A.good\n"
+    );
+    says(
+        &tree.subcommand(&["unit/A.good (default)"]),
+        0,
+        &["1 test: 1 passed"],
+    );
+    says(
+        &tree.subcommand(&["why", "A.good"]),
+        0,
+        &["PASS within 7 s"],
+    );
+}
+
+#[test]
+fn the_page_and_the_badge_count_skipped_files_and_say_if_the_run_was_partial() {
+    let tree = checkout();
+    let badge = |args: &[&str]| {
+        let ran =
+            tree.subcommand(&[&["--conformance=c.html", "--conformance=c.svg"], args].concat());
+        assert!(ran.stderr().contains("wrote c.html"), "{}", ran.all());
+        fs::read_to_string(tree.path("c.svg")).unwrap()
+    };
+    // Of 24 files, 15 pass and 2 are skipped.
+    assert!(badge(&[]).contains(">62.5 %<"));
+    assert!(badge(&["language/import"]).contains(">100.0 % (partial)<"));
+    assert!(badge(&["--shard=1/2"]).contains("(partial)"));
+}

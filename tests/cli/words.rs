@@ -1,0 +1,197 @@
+//! The words that people know from other runners, commands without arguments, help and completion.
+
+use std::fs;
+
+use support::{Fixture, Ran, runner_path, says};
+
+fn tree() -> Fixture {
+    Fixture::with(&[
+        ("array-sort", "true"),
+        ("array-join", "false"),
+        ("map", "true"),
+    ])
+}
+
+#[test]
+fn the_usual_options_work_or_name_the_right_one() {
+    let tree = tree();
+    for (words, code, said) in [
+        (
+            "run --jobs 2 --retries 1 --junit r.xml --json-report r.json",
+            1,
+            "3 tests: 2 passed, 1 failed",
+        ),
+        ("--lf", 1, "1 test: 1 failed"),
+        ("-j1 --no-sorting --fail-fast", 1, "not run"),
+        ("list --json mjsunit/map", 0, "{\""),
+        ("--shard 0/3", 2, "such as 2/3"),
+        ("-k sort", 2, "'runner WORD'"),
+        ("--no-fail-fast", 2, "--max-fail=0"),
+    ] {
+        says(
+            &tree.subcommand(&Vec::from_iter(words.split(' ').chain(["--no-variants"]))),
+            code,
+            &[said],
+        );
+    }
+    for run in ["1", "2", "3"] {
+        let list = |words: &[&str]| tree.subcommand(&[&["list"], words].concat()).stdout();
+        assert_eq!(
+            list(&["--shard", &format!("{run}/3")]),
+            list(&["--shard-count=3", "--shard-run", run])
+        );
+    }
+}
+
+#[test]
+fn a_single_word_selects_the_names_that_contain_it_and_says_so() {
+    let tree = tree();
+    let ran = tree.run(&["--no-variants", "array"]);
+    says(&ran, 1, &["2 tests: ", "[only names with 'array']"]);
+    assert!(
+        ran.stdout()
+            .starts_with("Selected the tests whose names contain 'array'.")
+    );
+    tree.test("mjsunt", "true");
+    tree.file("list", "array");
+    for strict in [
+        &["mjsunt"][..],
+        &["array", "map"],
+        &["--exclude=array"],
+        &["--test-list", tree.path("list").to_str().unwrap()],
+    ] {
+        says(&tree.run(strict), 2, &[]);
+    }
+}
+
+#[test]
+fn no_report_overwrites_a_file_of_a_suite() {
+    let tree = tree();
+    let test = "test/mjsunit/map.js";
+    let before = fs::read(tree.path(test)).unwrap();
+    for option in [
+        "--json",
+        "--junit",
+        "--logfile",
+        "--html",
+        "--write-expectations",
+        "--ci-test-completion",
+    ] {
+        says(
+            &tree.subcommand(&[option, test]),
+            2,
+            &["it is a file of the suite mjsunit"],
+        );
+        says(
+            &tree.subcommand(&[option, "mjsunit"]),
+            2,
+            &["it is a suite"],
+        );
+    }
+    assert_eq!(fs::read(tree.path(test)).unwrap(), before);
+
+    tree.file("runner.toml", "skip-list = ['skip.txt']");
+    tree.file("skip.txt", "mjsunit/map");
+    for (option, file) in [
+        ("--json", "runner.toml"),
+        ("--write-expectations", "skip.txt"),
+    ] {
+        says(
+            &tree.subcommand(&[option, file]),
+            2,
+            &["it is an input of the tests"],
+        );
+    }
+}
+
+#[test]
+fn subcommands_without_arguments_do_the_obvious_thing() {
+    let tree = tree();
+    for words in [&["--no-variants"][..], &["run", "--no-variants"]] {
+        says(&tree.subcommand(words), 1, &[]);
+    }
+    for (words, said) in [
+        ("runs", "runner run --no-variants"),
+        ("history", "slowest:"),
+        (
+            "history mjsunit/map",
+            "mjsunit/map (default): PASS (2 runs)",
+        ),
+        ("why", "mjsunit/array-join (default): FAIL"),
+        ("why sort", "--no-variants, as in the run"),
+        ("diff", "ailing"),
+        ("runs report", "wrote run-2.html"),
+        ("runs trace 1", "wrote run-1.trace.json"),
+        ("runs export", "wrote run-2.zip"),
+    ] {
+        says(
+            &tree.subcommand(&Vec::from_iter(words.split(' '))),
+            0,
+            &[said],
+        );
+    }
+}
+
+#[test]
+fn update_says_whether_a_new_run_would_be_green() {
+    let tree = Fixture::empty();
+    tree.file("test/s/suite.toml", "kind = 'files'\nfiles = '*.sh'\ncommand = 'sh {file}'\n[judge]\nexpected = '{dir}/{name}.out'");
+    tree.file("test/s/prints.sh", "echo 1");
+    tree.file("test/s/fails.sh", "exit 1");
+    says(
+        &tree.run(&["--update"]),
+        1,
+        &[
+            "Created test/s/prints.out",
+            "would not be green: this does not mend 1 test",
+        ],
+    );
+    tree.file("test/s/fails.sh", "echo 2");
+    says(&tree.run(&["--update"]), 1, &["A new run would be green."]);
+    says(&tree.run(&[]), 0, &[]);
+}
+
+#[test]
+fn help_is_about_the_tree_that_one_is_in() {
+    for (tree, own) in [
+        (tree(), "run-tests.py"),
+        (Fixture::empty(), "runner init --shell"),
+    ] {
+        let help = tree.subcommand(&["--help"]).stdout();
+        assert!(help.contains(own) && !help.contains("No effect"), "{help}");
+        says(&tree.subcommand(&["--help-all"]), 0, &["No effect"]);
+    }
+}
+
+#[test]
+fn completion_knows_suites_tests_variants_and_hosts() {
+    let tree = tree();
+    says(
+        &tree.subcommand(&["completions", "bash"]),
+        0,
+        &["FLOTILLA_COMPLETE"],
+    );
+    for (typed, offered) in [
+        ("mjs", "mjsunit/"),
+        (
+            "why mjsunit/array-",
+            "mjsunit/array-join mjsunit/array-sort",
+        ),
+        ("--variants stress,defa", "stress,default"),
+        ("--host qj", "qjs"),
+    ] {
+        let mut command = tree.in_environment(runner_path());
+        command
+            .current_dir(tree.root())
+            .env("FLOTILLA_COMPLETE", "fish")
+            .args(["--", "runner"])
+            .args(typed.split(' '));
+        let ran = Ran(command.output().unwrap());
+        assert_eq!(
+            Vec::from_iter(ran.stdout().lines()).join(" "),
+            offered,
+            "{}",
+            ran.all()
+        );
+    }
+}
