@@ -362,10 +362,9 @@ fn no_expected_file_is_passed_over_in_silence() {
     )
     .unwrap();
     symlink("circle.txt", tree.path("test/own/out/circle.txt")).unwrap();
-    for (name, why) in [
-        ("pipe", "it is not a regular file"),
-        ("circle", "Too many levels of symbolic links"),
-    ] {
+    // Each C library has its own words for this.
+    let circle = std::io::Error::from(rustix::io::Errno::LOOP).to_string();
+    for (name, why) in [("pipe", "it is not a regular file"), ("circle", &circle)] {
         let ran = tree.run(&[&format!("own/{name}"), "--update"]);
         says(
             &ran,

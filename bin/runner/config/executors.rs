@@ -239,7 +239,8 @@ options! {
         [program] #[arg(long = "launch", value_name = "COMMAND", conflicts_with = "no_network")]
         launch_commands: Vec<String>,
 
-        /// Directory with builds of runner for hosts and nodes of other platforms, named like runner-aarch64-linux.
+        /// Directory with builds of runner for hosts and nodes of other platforms, named like runner-aarch64-linux
+        /// [default: PREFIX/lib/flotilla, if this program is in PREFIX/bin].
         [program] #[arg(long, value_name = "DIR")]
         worker_binaries: Option<PathBuf>,
 

@@ -147,7 +147,10 @@ impl Executors {
             args: ssh.args,
             store: ssh.store,
         };
-        all.launch.binaries = worker_binaries.as_deref().map(path);
+        all.launch.binaries = worker_binaries
+            .as_deref()
+            .map(path)
+            .or_else(|| installed_workers(program));
         if let Some(url) = remote.url.clone() {
             all.add(&url.value.authority, Reach::Gateway);
             all.gateway = Some(gateway(url.value, remote, &path, &all.launch)?);
@@ -250,4 +253,28 @@ fn gateway(
     _: &LaunchOptions,
 ) -> Result<Arc<dyn Gateway>, ExecutorsError> {
     Err(ExecutorsError::NotBuilt)
+}
+
+/// Returns the directory in which an installation has static workers, if there is one: `PREFIX/lib/flotilla`, where this
+/// program is in `PREFIX/bin`.
+fn installed_workers(program: &Path) -> Option<PathBuf> {
+    let bin = program.parent().filter(|dir| dir.ends_with("bin"))?;
+    Some(bin.with_file_name("lib").join("flotilla")).filter(|dir| dir.is_dir())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn workers_are_found_only_beside_the_bin_of_an_installation() {
+        let prefix = tempfile::tempdir().unwrap();
+        let found = |program: &str| installed_workers(&prefix.path().join(program));
+        assert_eq!(found("bin/runner"), None);
+        let workers = prefix.path().join("lib/flotilla");
+        std::fs::create_dir_all(&workers).unwrap();
+        assert_eq!(found("bin/runner"), Some(workers));
+        // Anybody may have made /tmp/lib/flotilla beside /tmp/build/runner.
+        assert_eq!(found("build/runner"), None);
+    }
 }
