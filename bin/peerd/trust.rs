@@ -175,7 +175,7 @@ pub fn show_status(home: &Home, args: &StatusArgs) -> Result<(), CommandError> {
     }
 }
 
-/// The configured rules of transitive trust.
+/// Returns the peers that this machine knows: from its daemon if one runs, otherwise from its files.
 fn known_peers(home: &Home) -> Result<Vec<PeerView>, CommandError> {
     Ok(match Online::find(home)? {
         Some(daemon) => daemon.peers()?,
@@ -200,6 +200,7 @@ pub fn names_of_keys(home: &Home) -> Vec<(String, String)> {
     named.collect()
 }
 
+/// The configured rules of transitive trust.
 fn policy(home: &Home) -> Result<Policy, CommandError> {
     Ok(config::current(home)?.trust.policy())
 }

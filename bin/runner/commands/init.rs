@@ -61,7 +61,9 @@ pub fn main(words: Vec<OsString>) -> Result<(), CommandError> {
     let InitCommand { shell } = InitCommand::parse_from(words);
     let root = std::env::current_dir()?;
     let features = TreeFeatures::at(&root);
-    if let Some(guide) = features.guide.filter(|_| !features.is_project) {
+    if let Some(guide) = features.guide
+        && !features.is_project
+    {
         return Err(CommandError::NoProject(guide));
     }
     let mut project = Project::survey(&root);

@@ -257,7 +257,9 @@ pub fn load(mut sources: Sources<'_>) -> Result<RunnerConfig, ConfigError> {
 
 /// Returns the `runner.toml` in the current directory, if `--root` keeps it from being read.
 fn unused_file(cli: &Cli, root: &Path) -> Option<PathBuf> {
-    cli.root.as_ref().filter(|_| !cli.no_config)?;
+    if cli.root.is_none() || cli.no_config {
+        return None;
+    }
     let here = Path::new(".")
         .canonicalize()
         .ok()

@@ -496,7 +496,9 @@ impl Session<'_> {
                 self.cli.lists(),
                 left_out::are_for_any_suite(tree, &self.cli.tests),
             )?;
-            if let Some(word) = tree.name_part().filter(|_| self.cli.lists()) {
+            if self.cli.lists()
+                && let Some(word) = tree.name_part()
+            {
                 notice!("runner: {}", name_part(word));
             }
             left_out::skipped_by_name(tree);

@@ -106,7 +106,7 @@ pub enum Question {
     Shutdown,
     /// Drain, and shut down when no test of a client runs, or when the time for that is over.
     DrainAndShutdown,
-    /// Serve the cluster page until the daemon ends, even if its settings do not. Its port is published when it answers.
+    /// Serve the cluster page until the daemon ends, even if its settings do not. The page's port is published later.
     ServePage,
     /// Begin or end draining: running tests of clients end as usual, and no others start.
     Drain {

@@ -160,7 +160,7 @@ fn is_suite(dir: &Path, name: &str) -> bool {
     custom::is_suite(dir, name) || node::is_suite(dir) || is_v8_suite(dir, name)
 }
 
-/// Returns the suite that an existing file belongs to, in whatever tree it lies. Nothing is opened or run to find that out.
+/// Returns the suite that an existing file belongs to, in whatever tree it lies. No program is run to find that out.
 pub fn suite_of_file(file: &Path) -> Option<String> {
     let file = file.canonicalize().ok().filter(|file| file.is_file())?;
     let name_of = |path: &Path| {

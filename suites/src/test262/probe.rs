@@ -204,7 +204,7 @@ pub struct ShellProbe {
     listings: Listings,
     /// A stand-in for a checkout.
     dir: TempDir,
-    /// The same directory. A confined shell may leave links there.
+    /// Files are written to `dir` through this root, because a confined shell may leave links there.
     files: WriteRoot,
     /// What each command did with its files. Drafts that differ only in their patterns share these.
     outputs: RefCell<HashMap<Attempt, Output>>,

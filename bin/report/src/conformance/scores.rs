@@ -96,7 +96,10 @@ impl Scores {
     /// Returns the scores of the editions.
     pub fn editions(&self) -> BTreeMap<Edition, Score> {
         let mut scores: BTreeMap<Edition, Score> = BTreeMap::new();
-        for file in self.files.values().filter(|_| !self.by_module) {
+        if self.by_module {
+            return scores;
+        }
+        for file in self.files.values() {
             scores.entry(file.edition).or_default().add(file);
         }
         scores
