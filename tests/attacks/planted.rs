@@ -159,11 +159,13 @@ fn a_trees_configuration_writes_nothing_outside_the_root() {
     symlink(home.path(), tree.path("dir")).unwrap();
     symlink(&victim, tree.path("test_schedule.log")).unwrap();
     let upwards = format!("../{}/.bashrc", home.path().file_name().unwrap().display());
-    for (key, path) in [
-        ("write-expectations", victim.to_str().unwrap()),
-        ("junitout", &upwards),
-        ("json-test-results", "dir/.bashrc"),
-        ("junitout", "test_schedule.log"),
+    let absolute = victim.to_str().unwrap();
+    // V8's names for the keys are no way around the rule. The error has the usual name.
+    for (key, path, named) in [
+        ("write-expectations", absolute, "write-expectations"),
+        ("junit", &upwards, "junit"),
+        ("json-test-results", "dir/.bashrc", "json-report"),
+        ("junitout", "test_schedule.log", "junit"),
     ] {
         for file in [
             format!("{key} = '{path}'\n[profile.ci]"),
@@ -173,7 +175,7 @@ fn a_trees_configuration_writes_nothing_outside_the_root() {
             says(
                 &inside(&tree, &["--profile=ci"]),
                 2,
-                &["must stay below the root"],
+                &[&format!("{named} must stay below the root")],
             );
         }
     }

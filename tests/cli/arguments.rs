@@ -1,7 +1,7 @@
 //! The command line: invalid input gets a clear error with its place, and nothing runs.
 
 use insta::assert_snapshot;
-use support::{BUILD_CONFIG, Fixture, Ran, runner_path};
+use support::{BUILD_CONFIG, Fixture, Ran, runner_path, says};
 
 /// Creates a tree whose only test leaves a mark when it runs.
 fn marking() -> Fixture {
@@ -397,4 +397,8 @@ fn subcommands_are_first_words_only() {
     let tree = marking();
     refused(&tree, &["shell"], 2, &["'shell'"]);
     refused(&tree, &["history"], 2, &["'history'"]);
+    for word in ["history", "diff"] {
+        let usage = format!("Usage: runner {word} ");
+        says(&tree.subcommand(&[word, "--no-such-option"]), 2, &[&usage]);
+    }
 }

@@ -537,6 +537,13 @@ fn only_a_test_that_changes_by_itself_is_flaky() {
 }
 
 #[test]
+fn a_word_that_is_neither_a_list_nor_a_test_is_refused() {
+    let tree = Fixture::with(&[("a", "true")]);
+    support::says(&tree.run(&[]), 0, &[]);
+    support::says(&recall(&tree, &["fastest"]), 2, &["matches fastest"]);
+}
+
+#[test]
 fn an_unreadable_history_is_reported() {
     let tree = tree();
     tree.file("out/.flotilla/history.sqlite", "no database ".repeat(1000));

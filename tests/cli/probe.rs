@@ -21,13 +21,18 @@ fn an_unknown_shell_gets_the_verdicts_of_a_known_one_or_skips_with_a_reason() {
     says(&ran, 1, &["a probe did not find in ", "modules, Intl"]);
     let mut compared = 0;
     // This shell reports an unhandled rejection just like an exception, and in a single file the harness is strict too.
-    let beyond_any_host = ["built-ins/Array/unhandled", "language/directive"];
-    for (name, passes) in verdicts().filter(|(name, _)| !beyond_any_host.contains(name)) {
+    // No host can mend that, so these tests fail.
+    let beyond_any_host = |line: &str| {
+        line.starts_with("test262/built-ins/Array/unhandled ")
+            || line.starts_with("test262/language/directive ") && line.contains("strict")
+    };
+    for (name, passes) in verdicts() {
         for line in ran
             .stdout()
             .lines()
             .filter(|line| line.starts_with(&format!("test262/{name} ")))
         {
+            let passes = passes && !beyond_any_host(line);
             assert_eq!(line.ends_with(": pass"), passes, "{line}");
             compared += 1;
         }

@@ -166,12 +166,17 @@ fn help_is_about_the_tree_that_one_is_in() {
 #[test]
 fn completion_knows_suites_tests_variants_and_hosts() {
     let tree = tree();
-    says(
-        &tree.subcommand(&["completions", "bash"]),
-        0,
-        &["FLOTILLA_COMPLETE"],
-    );
+    for (shell, registration) in [
+        ("bash", "-F _clap_complete_runner runner"),
+        ("zsh", "#compdef runner"),
+        ("fish", "--command runner"),
+    ] {
+        let script = tree.subcommand(&["completions", shell]);
+        says(&script, 0, &[registration, "FLOTILLA_COMPLETE="]);
+    }
     for (typed, offered) in [
+        ("--rerun-faile", "--rerun-failed"),
+        ("history slow", "slowest"),
         ("mjs", "mjsunit/"),
         (
             "why mjsunit/array-",
@@ -187,11 +192,9 @@ fn completion_knows_suites_tests_variants_and_hosts() {
             .args(["--", "runner"])
             .args(typed.split(' '));
         let ran = Ran(command.output().unwrap());
-        assert_eq!(
-            Vec::from_iter(ran.stdout().lines()).join(" "),
-            offered,
-            "{}",
-            ran.all()
-        );
+        // A tab separates a word from its description.
+        let stdout = ran.stdout();
+        let words = stdout.lines().filter_map(|line| line.split('\t').next());
+        assert_eq!(Vec::from_iter(words).join(" "), offered, "{}", ran.all());
     }
 }

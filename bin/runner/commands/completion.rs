@@ -3,19 +3,22 @@
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 
-use clap::Command;
+use clap::{Command, ValueEnum};
 use clap_complete::engine::{
     ArgValueCompleter, CompletionCandidate, PathCompleter, ValueCompleter,
 };
 use flotilla_suites::{Host, Options, Tree, Wanted};
 
+use super::history::HistoryView;
 use super::{value, whole};
 use crate::runner::cli::Cli;
 use crate::runner::tree;
 
 /// Returns the whole command line, with completers for the values that the tree knows.
 pub fn command() -> Command {
-    with_completers(whole())
+    with_completers(whole()).mut_subcommand("history", |history| {
+        history.mut_arg("tests", |arg| arg.add(completer(views_and_tests, true)))
+    })
 }
 
 fn with_completers(command: Command) -> Command {
@@ -103,6 +106,14 @@ fn tests(typed: &str) -> Option<BTreeSet<String>> {
             .filter_map(next_part)
             .collect(),
     )
+}
+
+/// Returns the lists that `runner history` can show, and the names of [`tests`].
+fn views_and_tests(typed: &str) -> Option<BTreeSet<String>> {
+    let mut names = tests(typed).unwrap_or_default();
+    let views = HistoryView::value_variants().iter();
+    names.extend(views.filter_map(|view| Some(view.to_possible_value()?.get_name().into())));
+    Some(names)
 }
 
 /// Returns the variants and their aliases, after those that are typed already.

@@ -37,8 +37,9 @@ options! {
     }
 }
 
+/// A list that the first word can name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum HistoryView {
+pub(super) enum HistoryView {
     Slowest,
     Flaky,
     Changed,

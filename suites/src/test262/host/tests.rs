@@ -389,4 +389,10 @@ fn a_generated_file_has_the_tests_imports_next_to_it() {
     assert!(host.script.imports_beside);
     let apart = parse(&SMALL.replace("%{test}", "%{quoted-test}%{quoted-path}")).unwrap();
     assert!(!apart.script.imports_beside);
+    // A raw test is copied as it is, however the host includes the others.
+    let raw = Frontmatter {
+        flags: vec!["raw".into()],
+        ..Frontmatter::default()
+    };
+    assert!(apart.goal(&raw).unwrap().imports_beside);
 }

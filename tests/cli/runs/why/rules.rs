@@ -110,6 +110,20 @@ fn left_out_by_a_host() {
     says(&tree, &["language/agent"], &[then, "(host builtin)"]);
 }
 
+/// A shipped host has no place, since the user has no such file.
+#[test]
+fn left_out_by_a_line_of_the_users_host() {
+    let tree = test262::checkout();
+    tree.file(
+        "own.toml",
+        "extends = 'builtin'\n\n[[left-out]]\nflags = ['async']\nreason = 'it has no jobs'\n",
+    );
+    let tests = ["built-ins/Array/async", "built-ins/Array/raw"];
+    run(&tree, &[&["--host=own.toml"], &tests[..]].concat(), 0);
+    let today = ["it has no jobs (host ", "own.toml:3\n"];
+    says(&tree, &["built-ins/Array/async"], &today);
+}
+
 #[test]
 fn expected_to_fail() {
     let tree = tree("[]");
