@@ -2,12 +2,12 @@
 
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::{Captured, Checks, Compare, Exit, ExitRule, Output, Patterns, Stream};
-use regex::{Regex, RegexBuilder};
+use regex::Regex;
 
 use crate::line_reader::{Comparison, LineEnds, LineJudge};
 use crate::printed::{Printed, TooLong};
 use crate::search::{First, MAX_COMPILED_BYTES};
-use crate::text::{quoted, rstrip, split_lines};
+use crate::text::{output_regex, quoted, rstrip, split_lines};
 
 /// The patterns for this stream.
 fn patterns(checks: &Checks, stream: Stream) -> &Patterns {
@@ -73,7 +73,7 @@ fn describe(error: &regex::Error) -> String {
 
 /// `^` and `$` match at line ends, since output has many lines.
 fn compile(pattern: &str) -> Result<Regex, PatternError> {
-    Ok(RegexBuilder::new(pattern)
+    Ok(output_regex(pattern)
         .multi_line(true)
         .size_limit(MAX_COMPILED_BYTES)
         .build()?)

@@ -30,12 +30,11 @@ struct Patterns<P> {
     uninformative: P,
 }
 
-#[expect(clippy::expect_used, reason = "the tests compile every pattern")]
+#[expect(clippy::expect_used, reason = "the tests read the file")]
 static PATTERNS: LazyLock<Patterns<Regex>> = LazyLock::new(|| {
     let file = include_str!("../../../conf/reasons.toml");
     let texts: Patterns<String> = toml::from_str(file).expect("a constant file");
-    // Without Unicode's classes, the patterns compile ten times faster.
-    let constant = |text: &String| compile(text, false).expect("a constant pattern");
+    let constant = |text: &String| constant_pattern(text);
     Patterns {
         native: texts.native.iter().map(constant).collect(),
         script: texts.script.iter().map(constant).collect(),
@@ -43,6 +42,12 @@ static PATTERNS: LazyLock<Patterns<Regex>> = LazyLock::new(|| {
         uninformative: constant(&texts.uninformative),
     }
 });
+
+#[expect(clippy::expect_used, reason = "the tests compile every pattern")]
+fn constant_pattern(pattern: &str) -> Regex {
+    // Without Unicode's classes, the patterns compile ten times faster.
+    compile(pattern, false).expect("a constant pattern")
+}
 
 fn compile(pattern: &str, is_unicode: bool) -> Result<Regex, regex::Error> {
     RegexBuilder::new(pattern)
@@ -107,9 +112,9 @@ impl Failure<'_> {
 
     /// Returns the texts in which to look, the more telling one first.
     fn printed(&self) -> Vec<Cow<'_, [u8]>> {
-        let stderr = Cow::from(&self.output.stderr.bytes);
+        let stderr = with_line_feeds(&self.output.stderr.bytes);
         let Some(difference) = self.difference else {
-            return vec![stderr, Cow::from(&self.output.stdout.bytes)];
+            return vec![stderr, with_line_feeds(&self.output.stdout.bytes)];
         };
         // An error that the expected file has too is no reason, so only added lines count.
         let added = hunks(difference).filter_map(|line| line.strip_prefix('+'));
@@ -183,13 +188,13 @@ impl Failure<'_> {
 
     /// Returns the place in the groups `file` and `line`.
     fn captured_line(&self, found: &Captures<'_>) -> Option<SourceLine> {
-        let file = group(found, "file")?;
+        let file = group(found, "file")?.replace('\\', "/");
         let line = group(found, "line")?.parse().ok()?;
         let below_root = file
-            .strip_prefix(self.root)
+            .strip_prefix(&self.root.replace('\\', "/"))
             .and_then(|rest| rest.strip_prefix('/'));
         // A compiler names files from the build's directory: `../../src/a.cc`.
-        let file = below_root.unwrap_or(file).trim_start_matches("../");
+        let file = below_root.unwrap_or(&file).trim_start_matches("../");
         if file.is_empty() || line == 0 {
             return None;
         }
@@ -260,14 +265,21 @@ impl Failure<'_> {
 /// the assertion, below the frames of the harness.
 pub fn own_line(case: &TestCase, text: &[u8]) -> Option<SourceLine> {
     let file = case.source_file()?;
+    let path = regex::escape(file).replace('/', r"[/\\]");
     // The stacks of mjsunit have `a.js 12:1`.
-    let pattern = format!(r"{}(?::([0-9]+)| ([0-9]+):)", regex::escape(file));
+    let pattern = format!("{path}(?::([0-9]+)| ([0-9]+):)");
     let found = compile(&pattern, true).ok()?.captures(text)?;
     let (_, [line]) = found.extract();
     Some(SourceLine {
         file: file.to_owned(),
         line: std::str::from_utf8(line).ok()?.parse().ok()?,
     })
+}
+
+/// Replaces each CR LF, with which programs on Windows end their lines, by LF.
+fn with_line_feeds(text: &[u8]) -> Cow<'_, [u8]> {
+    static CR_LF: LazyLock<Regex> = LazyLock::new(|| constant_pattern(r"\r\n"));
+    CR_LF.replace_all(text, b"\n")
 }
 
 /// Returns the lines of a difference without its title and the names of its two sides.

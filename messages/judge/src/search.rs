@@ -5,7 +5,7 @@
 //! So the last part of the text is kept, and `regex` finds the match in that. Patterns with `\b` are searched in another
 //! way from the first character on that is not ASCII: see [`WindowSearch`].
 
-use regex::{Captures, Regex, RegexBuilder};
+use regex::{Captures, Regex};
 use regex_automata::Input;
 use regex_automata::hybrid::LazyStateID;
 use regex_automata::hybrid::dfa::{Cache, DFA};
@@ -14,6 +14,7 @@ use regex_automata::util::syntax;
 use regex_syntax::hir::{Class, Hir, HirKind};
 
 use crate::printed::TooLong;
+use crate::text::output_regex;
 
 /// Number of bytes that are kept before the end of a match.
 const BEFORE: usize = 64 << 10;
@@ -152,7 +153,7 @@ impl Search {
                     .unicode_word_boundary(true)
                     .skip_cache_capacity_check(true),
             )
-            .syntax(syntax::Config::new().multi_line(multi_line))
+            .syntax(syntax::Config::new().multi_line(multi_line).crlf(true))
             .thompson(thompson::Config::new().nfa_size_limit(Some(MAX_COMPILED_BYTES)))
             .build(&pattern)
             .inspect_err(|error| {
@@ -289,7 +290,7 @@ impl WindowSearch {
     /// Begins with `text`, the last part of what has gone by. `whole` tells whether nothing came before it. `None` if the
     /// pattern cannot be used.
     fn new(pattern: &str, multi_line: bool, text: &str, whole: bool) -> Option<Self> {
-        let mut regex = RegexBuilder::new(pattern);
+        let mut regex = output_regex(pattern);
         let regex = regex
             .multi_line(multi_line)
             .size_limit(MAX_COMPILED_BYTES)

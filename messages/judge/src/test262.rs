@@ -4,13 +4,13 @@ use std::sync::LazyLock;
 
 use flotilla_messages::judge::{HARNESS_LOADED, HarnessReport, PhaseSigns};
 use flotilla_messages::{Captured, Exit, Negative, Phase, Uncaught};
-use regex::{Regex, RegexBuilder};
+use regex::Regex;
 
 use crate::judging::exit_failure;
 use crate::line_reader::LineJudge;
 use crate::printed::{Printed, TooLong};
 use crate::search::{First, MAX_COMPILED_BYTES};
-use crate::text::{constant_regex, quoted};
+use crate::text::{constant_regex, output_regex, quoted};
 
 /// What an asynchronous test prints when it completes.
 const COMPLETE: &str = "Test262:AsyncTestComplete";
@@ -22,7 +22,7 @@ const SYNTAX_ERROR: &str = "SyntaxError";
 
 /// The line by which the harness reports that it is loaded. An engine that does not parse the harness may show the statement that would have printed it.
 pub(super) static LOADED: LazyLock<Regex> =
-    LazyLock::new(|| constant_regex(&format!(r"(?m)^{HARNESS_LOADED}\r?$")));
+    LazyLock::new(|| constant_regex(&format!(r"(?m)^{HARNESS_LOADED}$")));
 
 fn phase_by_signs(signs: &PhaseSigns, report: &str) -> Result<Option<Phase>, HostPatternError> {
     let signs = [
@@ -104,7 +104,7 @@ fn phase_of_error(
 }
 
 fn compiled(pattern: &str) -> Result<Regex, HostPatternError> {
-    Ok(RegexBuilder::new(pattern)
+    Ok(output_regex(pattern)
         .size_limit(MAX_COMPILED_BYTES)
         .build()?)
 }
@@ -128,10 +128,12 @@ fn parse_report(uncaught: &Uncaught, pattern: &Regex, found: &First<'_>) -> Opti
     let First { captures, text } = found;
     let line_at = |start: usize| text[start..].lines().next().unwrap_or_default().to_owned();
     if let Some(kind) = captures.name("type") {
-        let phase = phase_of_error(uncaught, kind.as_str(), found);
+        // A group such as `[^:\n]*` takes the CR of a line's end.
+        let name = kind.as_str().trim_end_matches('\r');
+        let phase = phase_of_error(uncaught, name, found);
         let line = line_at(kind.start());
         return Some(ShellReport::Error(ReportedError {
-            kind: kind.as_str().to_owned(),
+            kind: name.to_owned(),
             phase,
             line,
         }));
@@ -435,6 +437,23 @@ mod tests {
         };
         assert_eq!(shown("a\nTest262:HarnessLoaded\nb\n"), "a\nb\n");
         assert_eq!(shown("a\nb"), "a\nb");
+    }
+
+    #[test]
+    fn cr_lf_ends_the_line_with_the_error() {
+        let mut output = Output::for_tests("", Exit::Code(1));
+        output.stderr = Captured::whole("Uncaught TypeError\r\n");
+        let negative = Negative {
+            phase: Phase::Runtime,
+            kind: "TypeError".into(),
+        };
+        for pattern in [
+            r"(?m)^Uncaught (?P<type>\w+)$",
+            r"Uncaught (?P<type>[^:\n]*)",
+        ] {
+            let why = failure(&output, Some(&negative), false, &with_pattern(pattern));
+            assert_eq!(why, None, "{pattern}");
+        }
     }
 
     #[test]

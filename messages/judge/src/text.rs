@@ -50,13 +50,20 @@ pub(super) fn same_text(one: &[u8], other: &[u8]) -> bool {
     one == other || String::from_utf8_lossy(one) == String::from_utf8_lossy(other)
 }
 
+/// Begins a regular expression for output, in which CR LF ends a line as LF does.
+pub(super) fn output_regex(pattern: &str) -> regex::RegexBuilder {
+    let mut builder = regex::RegexBuilder::new(pattern);
+    builder.crlf(true);
+    builder
+}
+
 /// Compiles a regular expression that is written in this crate.
 #[expect(
     clippy::expect_used,
     reason = "the tests compile every constant pattern"
 )]
 pub(super) fn constant_regex(source: &str) -> regex::Regex {
-    regex::Regex::new(source).expect("a constant pattern")
+    output_regex(source).build().expect("a constant pattern")
 }
 
 const SHOWN_CHARS: usize = 120;

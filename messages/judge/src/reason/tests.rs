@@ -12,6 +12,7 @@ struct Failed {
     why: String,
     source: &'static str,
     expected: &'static str,
+    root: &'static str,
 }
 
 impl Failed {
@@ -22,6 +23,7 @@ impl Failed {
             why: "ended with exit code 1".into(),
             source: "",
             expected: "",
+            root: "/r",
         }
     }
 
@@ -62,7 +64,7 @@ impl Failed {
             difference,
             expected,
             source,
-            root: "/r",
+            root: self.root,
         };
         failure.reason().to_string()
     }
@@ -161,6 +163,28 @@ fn a_native_check_has_its_own_file() {
             "src/t.c:3: runtime error: division by zero",
         ),
     ]);
+}
+
+#[test]
+fn output_on_windows_has_drives_backslashes_and_cr_lf() {
+    for (printed, reason) in [
+        (
+            "# Fatal error in ..\\..\\src\\a.cc, line 7\r\n# Check failed: x.\r\n",
+            "src/a.cc:7: Check failed: x.",
+        ),
+        (
+            "C:\\r\\src\\a.cc:7:2: runtime error: overflow\r\n",
+            "src/a.cc:7: runtime error: overflow",
+        ),
+        (
+            "  ^\r\n\r\nTypeError: x\r\n    at f (C:\\r\\test\\a.js:3:1)\r\n",
+            "test/a.js:3: TypeError: x",
+        ),
+    ] {
+        let mut failed = Failed::new(printed);
+        failed.root = r"C:\r";
+        assert_eq!(failed.reason(), reason);
+    }
 }
 
 #[test]
