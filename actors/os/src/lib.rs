@@ -16,6 +16,8 @@
 mod clock;
 mod errors;
 pub mod files;
+#[cfg(feature = "for-tests")]
+pub mod for_tests;
 pub mod interrupts;
 pub mod linux;
 pub mod machine;

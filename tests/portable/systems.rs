@@ -1,0 +1,101 @@
+//! What differs between the systems.
+
+use crate::selecting::selected;
+use crate::tree::{Ran, Tree};
+
+#[test]
+fn status_files_of_v8_know_the_system() {
+    let tree = Tree::v8(&[("linux", ""), ("macos", ""), ("windows", "")]);
+    tree.file(
+        "test/mjsunit/mjsunit.status",
+        "[['system != linux', {'linux': [SKIP]}], ['system != macos', {'macos': [SKIP]}], \
+          ['system != windows', {'windows': [SKIP]}]]",
+    );
+    assert_eq!(selected(&tree, &[]), [std::env::consts::OS]);
+}
+
+#[test]
+fn status_files_of_node_know_the_system() {
+    let tree = Tree::node(&[
+        ("parallel/test-linux", ""),
+        ("parallel/test-macos", ""),
+        ("parallel/test-windows", ""),
+    ]);
+    tree.file(
+        "test/parallel/parallel.status",
+        "prefix parallel\n[$system!=linux]\ntest-linux: SKIP\n[$system!=macos]\ntest-macos: SKIP\n\
+         [$system!=win32]\ntest-windows: SKIP\n",
+    );
+    let own = format!("test-{}", std::env::consts::OS);
+    assert_eq!(selected(&tree, &[]), [own]);
+}
+
+#[cfg(not(target_os = "linux"))]
+#[test]
+fn what_only_linux_has_is_refused_in_one_line() {
+    let tree = Tree::v8(&[("a", "create ran")]);
+    for word in [
+        "--sandbox",
+        "--network",
+        "--peer=beta",
+        "--ssh=beta",
+        "--slurm=2",
+        "--launch=beta",
+        "--remote=grpc://beta",
+        "peers",
+        "worker",
+    ] {
+        let name = word.split('=').next().unwrap();
+        let ran = tree.run(&[word]).says(2, &[name, "Linux"]);
+        assert_eq!(ran.stderr.lines().count(), 1, "{}", ran.stderr);
+        assert_eq!(ran.stdout, "");
+    }
+    assert!(!tree.path("ran").exists());
+}
+
+/// Words that a shell, or the splitting of a command line on Windows, could change.
+const AWKWARD: &str = r#"['a b', "it's", '"quoted"', 'back\slash\', '$HOME', '%PATH%', '*', 'é']"#;
+const AWKWARD_PRINTED: &str = r#"[a b] [it's] ["quoted"] [back\slash\] [$HOME] [%PATH%] [*] [é]"#;
+
+/// Runs a test that fails with awkward arguments and a variable.
+fn awkward_failure() -> (Tree, Ran) {
+    let settings = format!("flags = {AWKWARD}\nenv = {{ ZONE = 'far away' }}");
+    let tree = Tree::own(&settings, &[("a", "arguments\nvariable ZONE\nexit 1")]);
+    let ran = tree.run(&[]).says(1, &[]);
+    (tree, ran)
+}
+
+fn printed_command(ran: &Ran) -> &str {
+    let mut lines = ran.stdout.lines();
+    let command = lines.find_map(|line| line.strip_prefix("Command: "));
+    command.unwrap()
+}
+
+#[test]
+fn arguments_and_variables_reach_a_test_unchanged() {
+    let (_, ran) = awkward_failure();
+    ran.says(1, &[AWKWARD_PRINTED, "ZONE=far away"]);
+}
+
+#[cfg(unix)]
+#[test]
+fn a_printed_command_can_be_pasted_into_sh() {
+    let (tree, ran) = awkward_failure();
+    let mut shell = tree.program("sh");
+    shell.current_dir("/").args(["-c", printed_command(&ran)]);
+    Ran::from(&mut shell).says(1, &[AWKWARD_PRINTED, "ZONE=far away"]);
+}
+
+/// Wine has no PowerShell, so this only reads the command.
+#[cfg(windows)]
+#[test]
+fn a_printed_command_is_written_for_powershell() {
+    let (_, ran) = awkward_failure();
+    let parts = [
+        "$env:ZONE = 'far away'; ",
+        r"\the trée 木\bin\stub.exe' 'a b' 'it''s' ",
+        " '$HOME' ",
+        "; & '",
+    ];
+    crate::tree::has(printed_command(&ran), &parts);
+}
