@@ -8,6 +8,8 @@
 
 The binary is TREE/out/Release/node. Everything runs with -j2 in a new network namespace that has only a loopback interface,
 which needs root; with --user, the runners and daemons then run as that user, who must own the tree. `runner` starts without a history.
+
+With --wine, `verdicts` runs a runner.exe, TREE/out/Release/node.exe and the python.exe in WINEPATH under Wine.
 """
 
 import argparse
@@ -21,6 +23,9 @@ import tempfile
 import time
 from pathlib import Path
 
+REPOSITORY = Path(__file__).resolve().parents[2]
+WINE = REPOSITORY / ".ci/wine"
+
 
 class Run:
     """A command in the tree that writes TAP to `self.tap`."""
@@ -33,6 +38,13 @@ class Run:
         env = {"PATH": "/usr/bin:/bin", "HOME": str(self.dir), "LANG": "C.UTF-8", "BENCH": str(self.dir)}
         user = {"user": args.user, "group": args.user, "extra_groups": []} if args.user else {}
         words = [word.replace("%TAP", str(self.tap)) for word in map(str, words)]
+        if args.wine:
+            # test.py ends a test by `taskkill /T /F /PID N`, and would wait for ever because Wine 8 refuses /T.
+            (self.dir / "taskkill.bat").write_text("@taskkill.exe /F /PID %4\n")
+            env["WINEPATH"] = f"Z:{self.dir};{os.environ['WINEPATH']}"
+            env["CARGO_TARGET_DIR"] = os.environ.get("CARGO_TARGET_DIR", "target")
+            # Under Wine, Python cannot start if its output is a file.
+            words = ["sh", "-c", '"$@" 2>&1 | cat', "sh", WINE, *words]
         self.begun, out = time.monotonic(), open(self.dir / "out", "w")
         self.process = subprocess.Popen(words, cwd=args.tree, env=env, stdin=subprocess.DEVNULL, stdout=out, stderr=out, **user)
 
@@ -79,11 +91,11 @@ def differences(one, other):
 
 def verdicts():
     ours = runner(*args.suites).wait().describe("runner")
-    theirs = Run(["python3", "-B", "tools/test.py", "-j2", "-p", "tap", "--logfile=%TAP", *args.suites])
+    theirs = Run(["python" if args.wine else "python3", "-B", "tools/test.py", "-j2", "-p", "tap", "--logfile=%TAP", *args.suites])
     theirs.wait().describe("test.py")
     different = differences(ours, theirs)
     print(f"{different} different; wall time {ours.seconds / theirs.seconds:.3f} of test.py's")
-    sys.exit(1 if different or ours.left else 0)
+    sys.exit(1 if different or ours.left or not ours.verdicts() else 0)
 
 
 def isolate():
@@ -142,8 +154,12 @@ parser.add_argument("what", choices=["verdicts", "isolate", "twice", "peers"])
 parser.add_argument("suites", nargs="*")
 parser.add_argument("--local-jobs", type=int, default=0, help="for peers: with 1, this machine takes part and confirms their failures")
 parser.add_argument("--user", type=int, metavar="UID")
-parser.add_argument("--runner", type=os.path.abspath, default=Path(__file__).resolve().parents[2] / "target/release/runner")
+parser.add_argument("--wine", action="store_true")
+parser.add_argument("--runner", type=os.path.abspath, default=REPOSITORY / "target/release/runner")
 args = parser.parse_args()
 if "IN_NAMESPACE" not in os.environ:
     os.execvp("unshare", ["unshare", "-n", "sh", "-c", 'ip link set lo up && IN_NAMESPACE=1 exec "$@"', "sh", sys.executable, *sys.argv])
+if args.wine:
+    # Wine's server makes the sockets of all its programs, so it must be in this namespace too.
+    subprocess.run([WINE, "--restart"], check=True)
 globals()[args.what]()

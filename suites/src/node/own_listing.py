@@ -13,7 +13,12 @@ if sys.version_info[0] < 3:
 import importlib.util
 import json
 import os
-import resource
+
+try:
+  import resource
+except ImportError:
+  # Windows has no such limits, and the runner sets none there.
+  resource = None
 
 RUNNER = os.path.abspath('tools/test.py')
 sys.path[0] = os.path.dirname(RUNNER)
@@ -41,7 +46,9 @@ def describe(case, flaky_tests):
     return None, 0, False
 
   test.RunProcess = start
-  resource.setrlimit = limits.__setitem__
+  if resource:
+    names = {resource.RLIMIT_AS: 'AS', resource.RLIMIT_CORE: 'CORE'}
+    resource.setrlimit = lambda which, values: limits.update({names.get(which): values[0]})
   case.Run()
   # `runner` gives a test its terminal without this script.
   in_terminal = any(word.endswith('pseudo-tty.py') for word in started['argv'][:2])
@@ -63,8 +70,8 @@ def describe(case, flaky_tests):
           'serial execution': not case.parallel,
           'terminal': in_terminal,
           'input': started['input'],
-          'address space': limits.get(resource.RLIMIT_AS, [None])[0],
-          'ban on core files': resource.RLIMIT_CORE in limits,
+          'address space': limits.get('AS'),
+          'ban on core files': 'CORE' in limits,
       },
   }
 
