@@ -6,7 +6,6 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use flotilla_os::process::{preparation, reaper};
-use flotilla_sandbox::job_process;
 
 /// The first argument that makes a program the built-in shell. `shell` alone may be the name of a suite.
 const SHELL: &str = "--subcommand=shell";
@@ -41,9 +40,10 @@ pub fn run(words: &[OsString]) -> Option<ExitCode> {
         REAPER => Some(reaper::main(
             rest.first().and_then(|run| run.to_str()).unwrap_or(""),
         )),
-        JOB_PROCESS => Some(job_process::main(rest)),
+        #[cfg(target_os = "linux")]
+        JOB_PROCESS => Some(flotilla_sandbox::job_process::main(rest)),
         preparation::OPTION => Some(preparation::main(rest)),
-        #[cfg(feature = "remote")]
+        #[cfg(all(feature = "remote", target_os = "linux"))]
         flotilla_remote::wrapper::OPTION => Some(flotilla_remote::wrapper::main(rest)),
         _ => None,
     }

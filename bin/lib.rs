@@ -6,6 +6,13 @@
 //! built-in shell.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
+#![cfg_attr(
+    not(target_os = "linux"),
+    allow(
+        dead_code,
+        reason = "the options for other machines are still read, in order to be refused"
+    )
+)]
 #![warn(
     clippy::print_stdout,
     clippy::print_stderr,
@@ -13,8 +20,9 @@
 )]
 
 #[cfg(test)]
-#[cfg(feature = "peerd")]
+#[cfg(all(feature = "peerd", target_os = "linux"))]
 mod documents;
+#[cfg(target_os = "linux")]
 mod host;
 #[macro_use(notice)]
 extern crate flotilla_report;
@@ -22,6 +30,6 @@ extern crate flotilla_report;
 pub mod options;
 mod helper_process;
 mod manual;
-#[cfg(feature = "peerd")]
+#[cfg(all(feature = "peerd", target_os = "linux"))]
 pub mod peerd;
 pub mod runner;

@@ -2,6 +2,14 @@
 
 use std::process::ExitCode;
 
+#[cfg(target_os = "linux")]
 fn main() -> ExitCode {
     flotilla::peerd::main(std::env::args_os().skip(1).collect())
+}
+
+/// Cargo cannot leave a program out on some systems.
+#[cfg(not(target_os = "linux"))]
+fn main() -> ExitCode {
+    flotilla_report::notice!("peerd: only Linux machines can run tests for others");
+    ExitCode::from(2)
 }

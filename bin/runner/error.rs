@@ -166,7 +166,8 @@ impl AppError {
         }
         let is_missing_name = |path: &Path| {
             shell.is_some_and(|name| {
-                !name.contains('/') && std::path::absolute(name).is_ok_and(|own| own == path)
+                !name.contains(std::path::is_separator)
+                    && std::path::absolute(name).is_ok_and(|own| own == path)
             }) && !path.exists()
         };
         match self {

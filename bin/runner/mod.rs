@@ -14,6 +14,7 @@ pub(crate) mod cli;
 pub mod commands;
 pub(crate) mod config;
 mod error;
+#[cfg_attr(not(target_os = "linux"), path = "without_linux.rs")]
 pub(crate) mod linux;
 mod session;
 mod tree;

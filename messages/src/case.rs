@@ -17,6 +17,7 @@ use crate::judge::Judge;
 use crate::name::TestName;
 use crate::outcome::Outcome;
 use crate::recipe::{Part, Recipe, harness_path};
+use crate::system::System;
 use crate::untrusted::with_bytes_shown;
 
 /// A test's number within one run: stable while the run lasts, meaningless outside it.
@@ -227,7 +228,7 @@ impl TestCase {
         argv.extend(args.iter().map(|arg| match (arg, compiled) {
             (Arg::Compiled, Some(path)) => path.into(),
             (Arg::Harness, Some(path)) => harness_path(path).into(),
-            (Arg::Path(path), _) if self.relative_paths => path.into(),
+            (Arg::Path(path), _) if self.relative_paths => native(path).into(),
             _ => arg.resolve(root),
         }));
         argv
@@ -413,7 +414,7 @@ impl Arg {
     pub fn below(root: &Path, path: &Path) -> Self {
         let text = |path: &Path| with_bytes_shown(path.as_os_str().as_encoded_bytes()).into_owned();
         match path.strip_prefix(root) {
-            Ok(relative) => Self::Path(text(relative)),
+            Ok(relative) => Self::Path(System::HOST.with_slashes(&text(relative)).into_owned()),
             Err(_) => Self::Text(text(path)),
         }
     }
@@ -422,14 +423,18 @@ impl Arg {
     pub fn resolve(&self, root: &Path) -> OsString {
         match self {
             Self::Text(text) => text.into(),
-            Self::Path(path) => root.join(path).into_os_string(),
+            Self::Path(path) => root.join(native(path)).into_os_string(),
             Self::Embedded {
                 before,
                 path,
                 after,
             } => {
                 let mut text = OsString::from(before);
-                text.push(root.join(path));
+                let path = root.join(native(path));
+                match path.to_str() {
+                    Some(path) => text.push(&*embedded_path(before, path)),
+                    None => text.push(path),
+                }
                 text.push(after);
                 text
             }
@@ -450,11 +455,25 @@ impl Arg {
                 before,
                 path,
                 after,
-            } => format!("{before}{path}{after}").into(),
+            } => format!("{before}{}{after}", embedded_path(before, path)).into(),
             Self::Compiled => COMPILED.into(),
             Self::Harness => HARNESS.into(),
         }
     }
+}
+
+/// Returns a path below the root as this system writes it.
+fn native(path: &str) -> PathBuf {
+    System::HOST.with_separators(path).into_owned().into()
+}
+
+/// Returns a path as it is written after `before`. After a double quote it is in a string of JavaScript, so its backslashes
+/// are doubled (V8 13.8 `test/mjsunit/testcfg.py`).
+fn embedded_path<'a>(before: &str, path: &'a str) -> Cow<'a, str> {
+    if before.ends_with('"') {
+        return path.replace('\\', "\\\\").into();
+    }
+    path.into()
 }
 
 /// How the process of a test differs from a plain one. The default differs in nothing.
@@ -732,5 +751,11 @@ mod tests {
         assert_eq!(case.source_file(), Some("test/s/d/a.js"));
         case.args.remove(1);
         assert_eq!(case.source_file(), None);
+    }
+
+    #[test]
+    fn backslashes_are_doubled_only_in_a_string() {
+        assert_eq!(embedded_path("NAME=\"", r"C:\v8\a.js"), r"C:\\v8\\a.js");
+        assert_eq!(embedded_path("--file=", r"C:\v8\a.js"), r"C:\v8\a.js");
     }
 }

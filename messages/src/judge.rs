@@ -106,7 +106,8 @@ impl Judge {
                     .template
                     .as_ref()
                     .is_some_and(|template| template.terminal);
-                !output.timed_out && !in_terminal && matches!(output.exit, Exit::Signal(_))
+                let is_crash = matches!(output.exit, Exit::Signal(_)) || output.exit.is_exception();
+                !output.timed_out && !in_terminal && is_crash
             }
             _ => output.crashed(),
         }

@@ -49,6 +49,7 @@ pub mod run;
 pub mod shell_words;
 mod ssh_host;
 pub mod statement;
+mod system;
 pub mod ticket;
 pub mod untrusted;
 pub mod wire;
@@ -87,6 +88,7 @@ pub use run::{
     Summary,
 };
 pub use ssh_host::SshHost;
+pub use system::System;
 pub use untrusted::{untrusted_lines, untrusted_text, with_bytes_shown};
 
 /// Tells serde that a field need not be sent.

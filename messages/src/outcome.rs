@@ -23,7 +23,7 @@ pub enum Outcome {
     Pass,
     /// The judge rejected the output.
     Fail,
-    /// A signal other than SIGABRT ended the process before its deadline.
+    /// A signal other than SIGABRT, or an exception on Windows, ended the process before its deadline.
     Crash,
     /// The time limit expired.
     Timeout,
@@ -112,9 +112,10 @@ impl fmt::Display for Verdict {
 /// How the leader of the test's process group terminated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Exit {
-    /// The process exited with this code (0..=255).
+    /// The process exited with this code: 0 to 255 on Unix. Windows has 32 bits without a sign, of which the highest
+    /// makes this number negative.
     Code(i32),
-    /// The process was terminated by this signal.
+    /// The process was terminated by this signal, numbered as on Linux.
     Signal(i32),
 }
 
@@ -126,11 +127,25 @@ impl Default for Exit {
 
 impl Exit {
     /// Python's `returncode`: the code, or minus the signal's number. Reports use this form, as V8's do.
-    pub fn returncode(self) -> i32 {
+    pub fn returncode(self) -> i64 {
         match self {
-            Self::Code(code) => code,
-            Self::Signal(signal) => -signal,
+            Self::Code(code) => code.cast_unsigned().into(),
+            Self::Signal(signal) => -i64::from(signal),
         }
+    }
+
+    /// Returns the end by the signal with this name, such as `SIGSEGV`, if Linux has it.
+    pub fn from_signal_name(name: &str) -> Option<Self> {
+        let (number, _) = (1..)
+            .zip(SIGNAL_NAMES.split(' '))
+            .find(|(_, known)| *known == name)?;
+        Some(Self::Signal(number))
+    }
+
+    /// Whether the code is that of an exception on Windows, such as 0xC0000005 (V8 13.8 `objects/output.py`: HasCrashed;
+    /// Node has the same rule). Some are not among them, such as 0xC0000409, with which `abort` ends a process.
+    pub fn is_exception(self) -> bool {
+        matches!(self, Self::Code(code) if code < 0 && code & 0x3FFF_FF00 == 0)
     }
 
     /// The name of the signal that ended the process, such as `SIGSEGV`; `None` for an exit code and for real-time
@@ -152,6 +167,7 @@ impl Exit {
 impl fmt::Display for Exit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Code(code @ ..0) => write!(f, "exit code {} [{code:08X}]", self.returncode()),
             Self::Code(code) => write!(f, "exit code {code}"),
             Self::Signal(signal) => match self.signal_name() {
                 Some(name) => write!(f, "signal {signal} ({name})"),
@@ -374,10 +390,11 @@ impl Output {
         (!names.is_empty()).then(|| names.join(", "))
     }
 
-    /// Whether the test crashed: any signal except SIGABRT, regardless of which program /bin/sh is (V8 `Output.HasCrashed`). A
+    /// Whether the test crashed: any signal except SIGABRT, or an exception on Windows (V8 `Output.HasCrashed`). A
     /// test that timed out did not crash.
     pub fn crashed(&self) -> bool {
-        !self.timed_out && matches!(self.exit, Exit::Signal(signal) if signal != SIGABRT)
+        let by_signal = matches!(self.exit, Exit::Signal(signal) if signal != SIGABRT);
+        !self.timed_out && (by_signal || self.exit.is_exception())
     }
 }
 
@@ -470,5 +487,29 @@ mod tests {
             (0, (&b""[..], &b"ab"[..])),
             "a peer may send anything"
         );
+    }
+
+    #[test]
+    fn windows_crashes_by_the_formula_of_v8() {
+        let crashed = |code: u32| {
+            Output {
+                exit: Exit::Code(code.cast_signed()),
+                ..Output::default()
+            }
+            .crashed()
+        };
+        assert_eq!(
+            [0xC000_0005, 0x8000_0003, 0xC000_00FD].map(crashed),
+            [true; 3]
+        );
+        assert_eq!([0xC000_0409, 0xFFFF_FFFF, 3, 255].map(crashed), [false; 4]);
+        let violation = Exit::Code(0xC000_0005_u32.cast_signed());
+        assert_eq!(violation.to_string(), "exit code 3221225477 [C0000005]");
+    }
+
+    #[test]
+    fn a_signal_is_found_by_its_name() {
+        assert_eq!(Exit::from_signal_name("SIGBUS"), Some(Exit::Signal(7)));
+        assert_eq!(Exit::from_signal_name("SIGINFO"), None);
     }
 }

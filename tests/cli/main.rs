@@ -1,5 +1,6 @@
 //! The real `runner` on one machine: what it finds, runs, reports and records.
 
+#![cfg(target_os = "linux")]
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

@@ -1,6 +1,7 @@
 //! Clusters in one process: daemons discover each other and authenticate, trust spreads and is withdrawn, and tests run
 //! on peers.
 
+#![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 #![allow(clippy::expect_used, clippy::panic, reason = "likewise")]
 

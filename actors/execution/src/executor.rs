@@ -187,7 +187,7 @@ impl LeaseResult {
             && matches!(run.judgement.outcome, Outcome::Pass | Outcome::Fail)
         {
             // An abort counts as a plain failure, and so does the crash of a shell's child. Their output has the stack.
-            if let Exit::Code(code @ ..128) = run.output.exit {
+            if let Exit::Code(code @ 0..128) = run.output.exit {
                 let ended = if code == 0 {
                     String::new()
                 } else {

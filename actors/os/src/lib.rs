@@ -2,8 +2,8 @@
 //!
 //! The other crates of a local run name no system call, descriptor or signal: they speak of
 //! [processes](process) and their trees, [interrupts], the [terminal], [standard streams](stdio),
-//! [files] with their stamps and locks, and the [machine]. A port to another system replaces the
-//! bodies in this crate.
+//! [files] with their stamps and locks, and the [machine]. Where the systems differ, a module has a
+//! `unix.rs` beside a `windows.rs`, with the same items.
 //!
 //! Files whose paths somebody else has chosen (a tree, a peer, a record) are read through a
 //! [`ReadRoot`] and written through a [`WriteRoot`]. Such a path may lead anywhere through a link, and
@@ -19,8 +19,10 @@ pub mod files;
 #[cfg(feature = "for-tests")]
 pub mod for_tests;
 pub mod interrupts;
+#[cfg(target_os = "linux")]
 pub mod linux;
 pub mod machine;
+mod paths;
 pub mod process;
 mod read_root;
 pub mod sealed;
@@ -35,5 +37,6 @@ pub use errors::{
 };
 pub use files::os_string;
 pub use machine::host_name;
+pub use paths::PathExt;
 pub use read_root::{OutsideError, ReadRoot, open, read};
-pub use write_root::{Draft, WriteRoot, create_dirs, replace};
+pub use write_root::{Access, Draft, WriteRoot, create_dirs, replace};

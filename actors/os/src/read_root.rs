@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
 use std::ops::Deref;
-use std::os::unix::fs::OpenOptionsExt;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -12,6 +12,9 @@ use cap_std::ambient_authority;
 use cap_std::fs::{Dir, OpenOptions};
 use flotilla_messages::shell_words;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
+
+use crate::PathExt;
+use crate::files::open_anywhere;
 
 /// The size of the largest file that is read by default, in bytes: far more than the source of any test.
 const MAX_BYTES: u64 = 64 << 20;
@@ -58,11 +61,11 @@ impl ReadRoot {
     /// # Errors
     /// The directory cannot be opened.
     pub fn confined(path: &Path, allowed: impl IntoIterator<Item = PathBuf>) -> io::Result<Self> {
-        let real = fs::canonicalize(path)?;
+        let real = path.real_path()?;
         let dir = Dir::open_ambient_dir(&real, ambient_authority())?;
         let allowed = allowed
             .into_iter()
-            .flat_map(|one| fs::canonicalize(real.join(one)))
+            .flat_map(|one| real.join(one).real_path())
             .collect();
         Ok(Self {
             fence: Some(Arc::new(Fence { dir, real, allowed })),
@@ -251,7 +254,7 @@ impl Fence {
 
     /// Returns the path without links, if it may be read.
     fn resolve(&self, path: &Path) -> io::Result<PathBuf> {
-        let target = fs::canonicalize(path)?;
+        let target = path.real_path()?;
         if target.starts_with(&self.real)
             || self
                 .allowed
@@ -264,7 +267,7 @@ impl Fence {
         let linked = path
             .ancestors()
             .filter(|above| above.starts_with(&self.real))
-            .flat_map(fs::canonicalize);
+            .flat_map(Path::real_path);
         let whole = linked
             .filter(|dir| target.starts_with(dir) && !self.real.starts_with(dir))
             .last();
@@ -275,15 +278,6 @@ impl Fence {
             },
         ))
     }
-}
-
-/// Opens a path through any links. A pipe without a writer does not block, and a terminal does not become ours.
-fn open_anywhere(path: &Path) -> io::Result<File> {
-    let flags = rustix::fs::OFlags::NONBLOCK | rustix::fs::OFlags::NOCTTY;
-    File::options()
-        .read(true)
-        .custom_flags(flags.bits().cast_signed())
-        .open(path)
 }
 
 /// Opens a regular file that the user has named, or whose content is only looked at.
@@ -333,6 +327,7 @@ impl AsRef<Path> for ReadRoot {
     }
 }
 
+#[cfg(unix)]
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::symlink;

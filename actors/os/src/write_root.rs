@@ -1,14 +1,27 @@
 //! A directory below which files are written.
 
 use std::ffi::OsString;
-use std::fs::{DirBuilder, File, Permissions};
+use std::fs::{File, Permissions};
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+
 use std::path::{Path, PathBuf};
 
 use cap_fs_ext::{DirExt, FollowSymlinks, OpenOptionsFollowExt};
 use cap_std::ambient_authority;
-use cap_std::fs::{Dir, OpenOptions, OpenOptionsExt};
+use cap_std::fs::{Dir, OpenOptions};
+
+use crate::files::{self, PRIVATE_MODE};
+
+/// Who may use a new file.
+#[derive(Clone, Debug)]
+pub enum Access {
+    /// Those whom the umask allows.
+    Usual,
+    /// Only its owner.
+    Private,
+    /// Those whom these permissions of another file allow.
+    Like(Permissions),
+}
 
 /// A directory below which files are written. Paths given to its methods are relative to it. No link on the way leads out
 /// of it, and a link in the place of a file is replaced, not followed.
@@ -38,8 +51,10 @@ impl WriteRoot {
     /// # Errors
     /// An error of the system, also if the path has a link.
     pub fn open_without_links(path: &Path) -> io::Result<Self> {
-        let mut dir = Dir::open_ambient_dir("/", ambient_authority())?;
-        for name in path.iter().skip(1) {
+        // On Windows, the top is a drive or a share.
+        let top = path.ancestors().last().unwrap_or(path);
+        let mut dir = Dir::open_ambient_dir(top, ambient_authority())?;
+        for name in path.iter().skip(top.iter().count()) {
             dir =
                 dir.open_dir_nofollow(name)
                     .map_err(|error| match dir.symlink_metadata(name) {
@@ -60,12 +75,12 @@ impl WriteRoot {
         self.dir.create_dir_all(path)
     }
 
-    /// Creates a symbolic link to `target`, which may be anywhere.
+    /// Creates a symbolic link to `target`, which may be anywhere. On Windows it is a copy.
     ///
     /// # Errors
     /// An error of the system, also if something has this path already.
     pub fn link(&self, path: &Path, target: &Path) -> io::Result<()> {
-        self.dir.symlink_contents(target, path)
+        files::link_below(&self.dir, target, path)
     }
 
     /// Writes a file as a whole, so that nobody sees half of it. It is not synced to the disk.
@@ -78,21 +93,19 @@ impl WriteRoot {
         draft.replace()
     }
 
-    /// Begins a file as [`Self::draft`] does: with exactly these permissions, or else the usual ones.
+    /// Begins a file as [`Self::draft`] does, with this access.
     ///
     /// # Errors
     /// An error of the system.
-    pub fn draft_with(
-        &self,
-        path: &Path,
-        permissions: Option<Permissions>,
-    ) -> io::Result<Draft<'_>> {
-        let Some(permissions) = permissions else {
+    pub fn draft_with(&self, path: &Path, access: Access) -> io::Result<Draft<'_>> {
+        if matches!(access, Access::Usual) {
             return self.draft(path, Draft::USUAL_MODE);
-        };
-        // The file is created with the mode, so that nobody else can open a private one meanwhile.
-        let draft = self.draft(path, permissions.mode())?;
-        draft.file.set_permissions(permissions)?;
+        }
+        // The file is private from the start, so that nobody else can open it meanwhile.
+        let draft = self.draft(path, PRIVATE_MODE)?;
+        if let Access::Like(permissions) = access {
+            draft.file.set_permissions(permissions)?;
+        }
         Ok(draft)
     }
 
@@ -104,14 +117,10 @@ impl WriteRoot {
         // Two processes may write the same file at once, also on different machines.
         let name = OsString::from(format!(".{:016x}{}", fastrand::u64(..), Draft::SUFFIX));
         let own = path.with_file_name(name);
-        let file = self.dir.open_with(
-            &own,
-            OpenOptions::new()
-                .read(true)
-                .write(true)
-                .create_new(true)
-                .mode(mode),
-        )?;
+        let mut options = OpenOptions::new();
+        options.read(true).write(true).create_new(true);
+        files::set_mode(&mut options, mode);
+        let file = self.dir.open_with(&own, &options)?;
         Ok(Draft {
             file: file.into_std(),
             dir: &self.dir,
@@ -145,8 +154,8 @@ impl Draft<'_> {
     /// An error of the system.
     pub fn replace(&self) -> io::Result<()> {
         match self.dir.rename(&self.own, self.dir, &self.path) {
-            // Another file is mounted in that place, as containers do. It can only be overwritten.
-            Err(error) if error.kind() == ErrorKind::ResourceBusy => {
+            // Such a file can only be overwritten.
+            Err(error) if files::is_held_in_place(&error) => {
                 let mut options = OpenOptions::new();
                 options
                     .write(true)
@@ -182,7 +191,7 @@ impl Drop for Draft<'_> {
 /// # Errors
 /// An error of the system.
 pub fn create_dirs(path: &Path) -> io::Result<()> {
-    DirBuilder::new().recursive(true).mode(0o755).create(path)
+    files::dir_builder(0o755).recursive(true).create(path)
 }
 
 /// Writes a file that is the program's own, as [`WriteRoot::replace`] does.
@@ -194,6 +203,7 @@ pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     WriteRoot::open(path.parent().unwrap_or(path))?.replace(name.as_ref(), bytes)
 }
 
+#[cfg(unix)]
 #[cfg(test)]
 mod tests {
     use std::fs;

@@ -22,6 +22,7 @@ use std::time::Duration;
 
 use flotilla_execution::executor::LeaseId;
 use flotilla_messages::{Exit, LeftBehind, Output};
+use flotilla_os::PathExt;
 use flotilla_os::process::preparation::{self, PrepareStep};
 use flotilla_os::process::reaper::{self, ReaperGuard};
 use flotilla_os::process::{
@@ -181,7 +182,7 @@ fn run_action(plan: &str) -> io::Result<()> {
     let make_tmp = |parent| {
         let dir = scratch::path(&run, parent);
         scratch::make(&dir)?;
-        dir.canonicalize()
+        dir.real_path()
     };
     let tmp = make_tmp(None).or_else(|_| make_tmp(Some(&root)))?;
 

@@ -24,7 +24,7 @@ use flotilla_messages::untrusted::LONG;
 use flotilla_messages::{
     CaseId, Cases, ChangedInputs, Program, StopReason, TestCase, untrusted_text,
 };
-use flotilla_os::unix_nanos;
+use flotilla_os::{PathExt, unix_nanos};
 use flotilla_store::inputs::{ScannedFile, WatchedFile};
 
 use self::engines::WatchedEngines;
@@ -131,7 +131,7 @@ impl InputWatch {
                     .into_os_string(),
                 file,
             );
-            if let Ok(real) = file.path().canonicalize() {
+            if let Ok(real) = file.path().real_path() {
                 engines.insert(real.into_os_string(), file);
             }
         }

@@ -15,11 +15,15 @@
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
+#[cfg(target_os = "linux")]
 pub mod blobs;
+#[cfg(target_os = "linux")]
 pub mod cleaning;
+#[cfg(target_os = "linux")]
 mod disk;
 pub mod engine;
 pub mod inputs;
+#[cfg(target_os = "linux")]
 pub mod workspace;
 
 use std::io::{self, Read, Write};
@@ -27,6 +31,7 @@ use std::path::PathBuf;
 
 use flotilla_messages::inputs::{Digest, Hasher};
 
+#[cfg(target_os = "linux")]
 pub use self::disk::DiskError;
 
 /// The number of bytes to read at a time.

@@ -14,6 +14,7 @@ use std::{fs, io};
 use blake3::Hash;
 use flotilla_messages::port::local::Question;
 use flotilla_net::trust::identity::{Home, HomeError};
+use flotilla_os::PathExt;
 use flotilla_report::format::span;
 use flotilla_report::terminal::is_capable;
 use flotilla_sandbox::confine::is_installed;
@@ -98,11 +99,11 @@ pub fn metrics_token(home: &Home, file: &Path) -> Result<Hash, CommandError> {
     // Tests run as the daemon's user, so the file's mode does not stop them. They never see the home.
     if let Some(real) = path
         .ancestors()
-        .find_map(|existing| existing.canonicalize().ok())
+        .find_map(|existing| existing.real_path().ok())
         && is_installed(&real)
         && !home
             .path()
-            .canonicalize()
+            .real_path()
             .is_ok_and(|home| real.starts_with(home))
     {
         return Err(ServeError::TokenExposed(path).into());

@@ -148,7 +148,8 @@ impl Context {
             return self.direct(case, &self.argv(case));
         }
         let name = self.typed_name(&case.name);
-        shell_words::words(self.again.iter().cloned().chain([name.into()]))
+        let argv = [&self.again[..], &[name.into()]].concat();
+        shell_words::command(&Default::default(), &[], &argv)
     }
 
     /// Returns the word that selects this test on a command line.

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use flotilla_judge::own_line;
 use flotilla_messages::{Event, EventKind, ExitCode, Reporter, RunEnd, SourceLine, TestReport};
+use flotilla_os::PathExt;
 
 use crate::console::Console;
 use crate::context::Context;
@@ -93,9 +94,7 @@ impl Github {
         let Some(workspace) = &self.workspace else {
             return path;
         };
-        let followed = workspace
-            .canonicalize()
-            .unwrap_or_else(|_| workspace.clone());
+        let followed = workspace.real_path().unwrap_or_else(|_| workspace.clone());
         match path
             .strip_prefix(followed)
             .or_else(|_| path.strip_prefix(workspace))

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use flotilla_messages::with_bytes_shown;
+use flotilla_os::PathExt;
 use flotilla_report::record::RunRef;
 use flotilla_suites::{Repeats, Warming};
 use serde::{Deserialize, Serialize};
@@ -130,7 +131,7 @@ impl Special {
         let Some(dir) = &self.sancov_dir else {
             return Ok(None);
         };
-        match dir.canonicalize() {
+        match dir.real_path() {
             Ok(found) if found.is_dir() => match found.to_str() {
                 Some(_) => Ok(Some(found)),
                 None => {

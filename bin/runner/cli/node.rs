@@ -4,9 +4,9 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use flotilla_os::ReadRoot;
 use flotilla_os::process::RunId;
 use flotilla_os::process::preparation::check_isolation;
+use flotilla_os::{PathExt, ReadRoot};
 use flotilla_report::refuse_links;
 use flotilla_suites::{FlakyTests, NodeOptions, Shard, TreeFeatures};
 
@@ -200,7 +200,7 @@ pub fn prepare_temp_dir(settings: &mut Settings, root: &ReadRoot) -> Result<(), 
         let trial = path.join(format!("flotilla-trial-{}", RunId::random()));
         let written = std::fs::File::create_new(&trial)?.write_all(b"x");
         std::fs::remove_file(&trial).and(written)?;
-        path.canonicalize()
+        path.real_path()
     };
     settings.temp_dir = Some(check().map_err(|source| NodeError::TempDir {
         path: path.clone(),

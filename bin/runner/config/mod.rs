@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use executors::{CacheMode, RemoteUrl};
 use file::{ConfigFile, RefusedSetting, TreeRights, notable};
 use flotilla_messages::with_bytes_shown;
-use flotilla_os::ReadRoot;
+use flotilla_os::{PathExt, ReadRoot};
 use flotilla_suites::{SETTINGS_FILE, TreeFeatures};
 use serde::Deserialize;
 use serde::de::Error as _;
@@ -261,7 +261,7 @@ fn unused_file(cli: &Cli, root: &Path) -> Option<PathBuf> {
         return None;
     }
     let here = Path::new(".")
-        .canonicalize()
+        .real_path()
         .ok()
         .filter(|here| here != root)?;
     Some(here.join(SETTINGS_FILE)).filter(|file| file.exists())
@@ -283,7 +283,7 @@ fn without_alias((name, value): (OsString, OsString)) -> (OsString, OsString) {
 pub fn test262_of(root: &Path) -> Option<PathBuf> {
     let file = ConfigFile::read(&root.into(), root.join(SETTINGS_FILE), Some("")).ok()??;
     root.join(file.settings.get("test262")?.as_str()?)
-        .canonicalize()
+        .real_path()
         .ok()
 }
 
@@ -541,7 +541,7 @@ fn text(option: &'static str, path: PathBuf) -> Result<String, ConfigError> {
 
 /// Finds a bare program name (`--shell qjs`) in PATH, unless a file in `dir` has that name.
 fn in_path(name: &str, dir: &Path) -> Option<PathBuf> {
-    if name.contains('/') || dir.join(name).exists() {
+    if name.contains(std::path::is_separator) || dir.join(name).exists() {
         return None;
     }
     which::which(name).ok()

@@ -13,8 +13,8 @@ use std::sync::PoisonError;
 
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_net::trust::identity::Home;
-use flotilla_os::OutsideError;
 use flotilla_os::files::has_execute_bit;
+use flotilla_os::{OutsideError, PathExt};
 use flotilla_sandbox::confine::is_installed;
 use flotilla_store::engine::survey;
 use flotilla_suites::Inputs;
@@ -44,9 +44,9 @@ pub enum GrantError {
 pub fn home_with_key(named: Option<PathBuf>, root: &Path) -> Option<PathBuf> {
     // A home that does not exist has no key to protect.
     let home = Home::find(named)?;
-    let whole = home.path().canonicalize().ok()?;
+    let whole = home.path().real_path().ok()?;
     if root.starts_with(&whole) {
-        home.key_file().parent()?.canonicalize().ok()
+        home.key_file().parent()?.real_path().ok()
     } else {
         Some(whole)
     }
@@ -103,7 +103,7 @@ impl<'a> Rule<'a> {
                 .iter()
                 .cloned()
                 .chain(data)
-                .flat_map(|dir| dir.canonicalize());
+                .flat_map(|dir| dir.real_path());
             // A link to the user's home, or to a directory above the tree, leads to neither a build nor data.
             let has_more = |dir: &Path| {
                 root.starts_with(dir)
@@ -159,7 +159,7 @@ impl<'a> Rule<'a> {
         let mut granted = BTreeSet::new();
         for path in engines.chain(others).chain(libraries.to_vec()) {
             // A file that is missing gives nothing away.
-            let Ok(real) = path.canonicalize() else {
+            let Ok(real) = path.real_path() else {
                 continue;
             };
             if self.is_inside(&real)? {
@@ -182,7 +182,7 @@ impl<'a> Rule<'a> {
 
     /// Whether a program is outside the tree and may be used.
     fn allows_program(&self, program: &Path) -> bool {
-        let Ok(real) = program.canonicalize() else {
+        let Ok(real) = program.real_path() else {
             return false;
         };
         let is_executable = has_execute_bit(&real);
@@ -209,7 +209,7 @@ impl<'a> Rule<'a> {
     fn allows_library(&self, real: &Path) -> bool {
         let mut searched = library_path(self.root)
             .into_iter()
-            .flat_map(|dir| dir.canonicalize());
+            .flat_map(|dir| dir.real_path());
         !self.root.is_confined()
             || is_installed(real)
             || self.allowed_above(real).is_some()
@@ -223,7 +223,7 @@ impl<'a> Rule<'a> {
         let is_beside = |program: &PathBuf| {
             !is_trees_own && program.parent() == path.parent()
                 || program
-                    .canonicalize()
+                    .real_path()
                     .is_ok_and(|target| target.parent() == real.parent())
         };
         programs.iter().any(is_beside)
@@ -259,7 +259,7 @@ impl<'a> Rule<'a> {
 
 /// Returns the directory of a path without links, if it exists.
 fn real_parent(path: &Path) -> Option<PathBuf> {
-    path.parent()?.canonicalize().ok()
+    path.parent()?.real_path().ok()
 }
 
 fn outside(path: PathBuf, target: PathBuf) -> GrantError {
@@ -275,7 +275,7 @@ fn is_in_path(program: &Path, real: &Path) -> bool {
         .into_iter()
         .flatten();
     let mut found = names.flat_map(|name| which::which_all(name).into_iter().flatten());
-    found.any(|found| found.canonicalize().is_ok_and(|found| found == real))
+    found.any(|found| found.real_path().is_ok_and(|found| found == real))
 }
 
 fn shown(path: &Path) -> String {

@@ -3,7 +3,7 @@
 //! The rest of `runner` uses only what this file exports:
 //!
 //! - [`Network`] finds the peers, workers and gateway of a run, and keeps the session with the local daemon.
-//! - [`sandbox_options`] and [`SandboxedCommands`] confine tests, and commands that list them.
+//! - [`sandbox()`] and [`SandboxedCommands`] confine tests, and commands that list them.
 //! - [`home_with_key`] tells what must be kept from tests.
 //! - [`show_peers`] and [`worker`] are the subcommands `runner peers` and `runner worker`.
 //!
@@ -28,7 +28,7 @@ use crate::runner::config::{cache_directory, expanded};
 pub use grants::home_with_key;
 pub use network::{Network, NoPeers, Request};
 pub use peers_command::show_peers;
-pub use sandbox::{SandboxError, SandboxedCommands, sandbox_options};
+pub use sandbox::{SandboxError, SandboxedCommands, sandbox};
 
 /// Why the settings of ssh, Slurm or Remote Execution cannot be followed.
 #[derive(Debug, thiserror::Error)]

@@ -23,6 +23,7 @@ use flotilla_net::trust::{Ledger, Policy};
 use flotilla_os::machine::allow_open_files;
 use flotilla_os::{ReadRoot, unix_seconds};
 use flotilla_report::ReportFiles;
+use flotilla_scheduler::peers::PeerSource;
 use flotilla_scheduler::{ASSUMED_SLOTS, INFRA_RETRIES};
 use flotilla_store::engine::{SurveyError, survey};
 use flotilla_store::inputs::{Placed, Selection};
@@ -237,6 +238,11 @@ impl Network {
             .inputs
             .chosen
             .retain(|place| files.paths().all(|report| report != root.join(place)));
+    }
+
+    /// Returns what connects the scheduler with the peers, if any may be used.
+    pub fn peer_source(&self) -> Option<Box<dyn PeerSource>> {
+        Some(Box::new(self.peers.clone()?))
     }
 
     /// Returns the permits for HEAVY tests and groups, if the local daemon answers.

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use flotilla_execution::sandbox::Sandbox;
 use flotilla_messages::{Extent, ListCommand, ListOutput, ListRunner, StartError};
-use flotilla_os::ReadRoot;
 use flotilla_os::process::Launcher;
+use flotilla_os::{PathExt, ReadRoot};
 use flotilla_sandbox::SandboxOptions;
 use flotilla_sandbox::confine::{Confinement, JobNetwork};
 use flotilla_sandbox::job_process::{JobProcessError, detect, list_confined};
@@ -41,11 +42,11 @@ pub enum SandboxError {
 ///
 /// # Errors
 /// Why the tests cannot be confined.
-pub async fn sandbox_options(
+pub async fn sandbox(
     root: &TreeRoot,
     tree: &Products,
     program: &Path,
-) -> Result<SandboxOptions, SandboxError> {
+) -> Result<Box<dyn Sandbox>, SandboxError> {
     let inputs = tree.inputs()?;
     let mut least = confinement(root, inputs)?;
     least.read.push(program.into());
@@ -54,10 +55,10 @@ pub async fn sandbox_options(
     if let Some(warning) = best.warning {
         notice!("runner: warning: {warning}");
     }
-    Ok(SandboxOptions {
+    Ok(Box::new(SandboxOptions {
         command,
         confinement: best.confinement,
-    })
+    }))
 }
 
 /// Returns the least that a sandbox must do, and prints what it shows from outside the tree.
@@ -89,7 +90,7 @@ fn confinement(root: &TreeRoot, inputs: Inputs) -> Result<Confinement, SandboxEr
         .into_iter()
         .filter(|dir| survey.not_elf.is_some() && !dir.starts_with(root));
     let for_scripts: Vec<PathBuf> = for_scripts.collect();
-    granted.extend(for_scripts.iter().flat_map(|dir| dir.canonicalize()));
+    granted.extend(for_scripts.iter().flat_map(|dir| dir.real_path()));
 
     let mut visible = granted.iter().map(PathBuf::as_path).chain([root.as_ref()]);
     if let Some(home) = &root.home
@@ -113,10 +114,7 @@ fn confinement(root: &TreeRoot, inputs: Inputs) -> Result<Confinement, SandboxEr
         .chain(inputs.outside.into_iter().map(|file| file.source))
         .chain(libraries);
     let spelt = spelt.chain(for_scripts).chain(root.as_named.clone());
-    let spelt = spelt.filter(|path| {
-        path.canonicalize()
-            .is_ok_and(|real| granted.contains(&real))
-    });
+    let spelt = spelt.filter(|path| path.real_path().is_ok_and(|real| granted.contains(&real)));
     let read_only = READ_ONLY
         .iter()
         .map(|name| root.join(name))

@@ -12,8 +12,8 @@ use flotilla_history::{
 use flotilla_messages::hash::{Fnv, hash};
 use flotilla_messages::port::local::MAX_TEXT_LENGTH;
 use flotilla_messages::{Cases, Reporter, RunEnd, history_key};
-use flotilla_os::ReadRoot;
 use flotilla_os::files::BUILD_HISTORY_DIR;
+use flotilla_os::{PathExt, ReadRoot};
 use flotilla_report::record::RecordStore;
 use flotilla_store::engine::with_files_beside;
 use flotilla_suites::{Description, Products, Repeats};
@@ -260,7 +260,7 @@ pub fn place(descriptions: &[Description], root: &ReadRoot) -> Option<PathBuf> {
     match build {
         Some(build) => {
             // A command that lists tests may have replaced the build by a link since it was found.
-            let real = build.canonicalize().unwrap_or_else(|_| build.to_owned());
+            let real = build.real_path().unwrap_or_else(|_| build.to_owned());
             root.check(&real)
                 .is_ok()
                 .then(|| real.join(BUILD_HISTORY_DIR).join("history.sqlite"))

@@ -22,7 +22,7 @@ use std::sync::Arc;
 
 use flotilla_messages::{CaseId, Cases, Entry, ExitCode, StopReason};
 use flotilla_os::interrupts::InterruptWatch;
-use flotilla_os::{THREAD_LIMIT, is_about_thread_limit};
+use flotilla_os::{PathExt, THREAD_LIMIT, is_about_thread_limit};
 use flotilla_report::record::RecordStore;
 use flotilla_report::{Console, name_part};
 use flotilla_suites::expectations::may_be_plain_list;
@@ -313,7 +313,7 @@ impl Session<'_> {
         }
         // The engine may be built in another repository than that of the tests. Confined, git sees only the tree.
         let engine = match tree.descriptions().first() {
-            Some(first) if !root.is_confined() => root.join(&first.main_engine).canonicalize().ok(),
+            Some(first) if !root.is_confined() => root.join(&first.main_engine).real_path().ok(),
             _ => None,
         };
         let repository = engine

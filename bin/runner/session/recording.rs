@@ -150,7 +150,7 @@ pub fn check_events(path: &Path, suites: &Path) -> Result<(), &'static str> {
     }
     if path
         .to_str()
-        .is_some_and(|name| !name.contains('/') && has_suite(suites, name))
+        .is_some_and(|name| !name.contains(std::path::is_separator) && has_suite(suites, name))
     {
         Err("it is a suite, and --events needs a file name")
     } else {

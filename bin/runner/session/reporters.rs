@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_messages::{Cases, Reporter};
-use flotilla_os::ReadRoot;
 use flotilla_os::interrupts::Interrupts;
 use flotilla_os::terminal::TypedKeys;
+use flotilla_os::{PathExt, ReadRoot};
 use flotilla_report::terminal::{can_redraw, has_keys};
 use flotilla_report::{
     Bar, CUTOFF, Commands, Compact, Completion, Conformance, Console, Context, Dots, Ending,
@@ -451,12 +451,12 @@ fn known_list(
     root: &Path,
     tree: &Arc<Products>,
 ) -> Result<Option<usize>, ReportError> {
-    let Ok(written) = path.canonicalize() else {
+    let Ok(written) = path.real_path() else {
         return Ok(None);
     };
     let is_same = |given: &PathBuf| {
         root.join(given)
-            .canonicalize()
+            .real_path()
             .is_ok_and(|given| given == written)
     };
     let Some(index) = settings.expectations.iter().position(is_same) else {

@@ -118,7 +118,7 @@ impl Run<'_> {
             );
         }
         let sandbox = if settings.sandbox {
-            Some(Box::new(linux::sandbox_options(root, tree, program).await?) as _)
+            Some(linux::sandbox(root, tree, program).await?)
         } else {
             None
         };
@@ -420,7 +420,7 @@ fn options(
         reaper: Some(helper_process::reaper_command(program)),
         sandbox: None,
         watch: watch(run),
-        peers: network.peers.clone().map(|peers| Box::new(peers) as _),
+        peers: network.peer_source(),
         unusable_peers: std::mem::take(&mut network.unusable),
         header: RunHeader {
             local_only: network.why_not.take().map(|why| why.to_string()),

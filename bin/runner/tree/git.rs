@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use flotilla_execution::listing::ListProcesses;
 use flotilla_messages::{ListCommand, ListRunner};
-use flotilla_os::ReadRoot;
 use flotilla_os::process::Launcher;
+use flotilla_os::{PathExt, ReadRoot};
 
 use crate::helper_process;
 use crate::runner::config::settings::Settings;
@@ -191,7 +191,7 @@ impl<'a> Git<'a> {
         let mut changed = session.differing(&top, revision)?;
         // Not in the whole tree: V8 has dozens of submodules, some of them large.
         if let Some(tests) = tests
-            .canonicalize()
+            .real_path()
             .ok()
             .filter(|tests| tests.starts_with(&top))
         {
@@ -309,7 +309,7 @@ impl GitSession {
         let path = dir.join(flotilla_os::os_string(
             line.strip_suffix(b"\n").unwrap_or(&line).to_vec(),
         ));
-        Ok(path.canonicalize().unwrap_or(path))
+        Ok(path.real_path().unwrap_or(path))
     }
 
     fn run(&self, dir: &Path, words: &[&str]) -> Result<Vec<u8>, GitError> {
@@ -355,7 +355,7 @@ impl GitSession {
 /// Returns the options that lead to the repository of `dir`, if only variables do. The hook of a bare repository may name
 /// a working directory, which then has no `.git`.
 fn named_repository(dir: &Path) -> Option<[OsString; 4]> {
-    let named = |variable| Path::new(&std::env::var_os(variable)?).canonicalize().ok();
+    let named = |variable| Path::new(&std::env::var_os(variable)?).real_path().ok();
     let repository = named("GIT_DIR")?;
     let top = named("GIT_WORK_TREE")?;
     let is_its_own = dir.starts_with(&top)

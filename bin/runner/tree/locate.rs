@@ -7,6 +7,7 @@ use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use flotilla_os::PathExt;
 use flotilla_os::files::{BUILD_HISTORY_DIR, has_execute_bit, other_owner};
 use flotilla_suites::{
     SETTINGS_FILE, TreeFeatures, find_root, is_google_test, is_test262, suite_of_file,
@@ -35,7 +36,7 @@ pub fn locate(cli: &mut Cli) -> Result<PathBuf, AppError> {
 
     for word in &mut cli.tests {
         // In a tree, a word without a slash is a suite, even if the current directory has that suite's binary.
-        let is_path = root.is_none() || word.as_encoded_bytes().contains(&b'/');
+        let is_path = root.is_none() || word.to_string_lossy().contains(std::path::is_separator);
         if is_path && let Some((binary, tests)) = in_binary(word) {
             cli.settings.gtest.push(binary);
             *word = tests;
@@ -64,7 +65,7 @@ pub fn locate(cli: &mut Cli) -> Result<PathBuf, AppError> {
     if cli.root.is_none() {
         check_owners(&root)?;
     }
-    root.canonicalize().map_err(unusable(&root))
+    root.real_path().map_err(unusable(&root))
 }
 
 /// Returns the project whose `runner.toml` names this checkout of test262, if there is one. Any other root stays.
@@ -82,7 +83,7 @@ fn project_around(root: PathBuf) -> PathBuf {
 fn checkout_of(word: &OsStr) -> Option<PathBuf> {
     let existing = Path::new(word)
         .ancestors()
-        .find_map(|path| path.canonicalize().ok())?;
+        .find_map(|path| path.real_path().ok())?;
     existing
         .ancestors()
         .find(|dir| is_test262(dir))

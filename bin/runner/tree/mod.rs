@@ -16,10 +16,10 @@ use std::time::Duration;
 use flotilla_execution::listing::ListProcesses;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::{
-    ListCommand, ListOutput, ListRunner, StartError, shell_words, with_bytes_shown,
+    ListCommand, ListOutput, ListRunner, StartError, System, shell_words, with_bytes_shown,
 };
-use flotilla_os::ReadRoot;
 use flotilla_os::process::Launcher;
+use flotilla_os::{PathExt, ReadRoot};
 use flotilla_suites::{
     Description, Filter, Framework, Listings, NodeOptions, Options, Products, Repeats, Shard,
     Shell, Tree,
@@ -157,14 +157,19 @@ fn listings(cli: &Cli, settings: &Settings, root: &TreeRoot) -> Listings {
     }
 }
 
-/// TESTS, or the values of `--exclude`, as they were typed.
+/// TESTS, or the values of `--exclude`, as they were typed, but with `/` between components.
 ///
 /// # Errors
 /// One that is empty or not UTF-8; `option` names where it stands.
 pub fn texts(option: &'static str, words: &[OsString]) -> Result<Vec<String>, AppError> {
     let text = |test: &OsString| match test.to_str() {
         Some("") => Err(AppError::EmptyName(option)),
-        Some(text) => Ok(text.strip_prefix("./").unwrap_or(text).to_owned()),
+        // A name in quotes is meant exactly as it is.
+        Some(text) if text.starts_with('"') => Ok(text.to_owned()),
+        Some(text) => {
+            let text = System::HOST.with_slashes(text);
+            Ok(text.strip_prefix("./").unwrap_or(&text).to_owned())
+        }
         None => Err(AppError::NotText(
             with_bytes_shown(test.as_encoded_bytes()).into_owned(),
         )),
@@ -190,7 +195,7 @@ pub fn options(root: &ReadRoot, settings: &Settings, tests: Vec<String>) -> Opti
         mode: settings.mode.clone(),
         here: std::env::current_dir()
             .ok()
-            .and_then(|here| here.canonicalize().ok()),
+            .and_then(|here| here.real_path().ok()),
         tests,
         variants: settings.chosen_variants(),
         expectations: settings.expectations.clone(),

@@ -6,7 +6,7 @@ use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
-use flotilla_os::ReadRoot;
+use flotilla_os::{PathExt, ReadRoot};
 
 use crate::runner::config::settings::Settings;
 use crate::runner::linux::home_with_key;
@@ -53,7 +53,7 @@ impl TreeRoot {
         .chain(settings.shell.as_ref().map(PathBuf::from))
         .chain(builds);
         let as_named: Vec<PathBuf> = named.map(|one| path.join(one)).collect();
-        let named: Vec<PathBuf> = as_named.iter().flat_map(|one| one.canonicalize()).collect();
+        let named: Vec<PathBuf> = as_named.iter().flat_map(|one| one.real_path()).collect();
         let is_confined = is_untrusted || settings.sandbox;
         let files = if is_confined {
             ReadRoot::confined(path, named.clone())?

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use flotilla_messages::case::normalize;
 use flotilla_messages::{Arg, Program, SetupCommand, with_bytes_shown};
-use flotilla_os::ReadRoot;
+use flotilla_os::{PathExt, ReadRoot};
 
 use super::binary::BinarySuite;
 use super::config::{Config, CustomKind, SUITE_HOLES, parse_command};
@@ -19,7 +19,7 @@ use crate::expectations::table::OneOrMany;
 use crate::expectations::{EntryFile, Naming, Reading, StatusFile, Syntax, Vocabulary, table};
 use crate::files::read;
 use crate::files::select::Pattern;
-use crate::kind::{Candidate, Loader, Opened, RunFacts, Typed, VariantChoice};
+use crate::kind::{Candidate, Loader, Opened, RunFacts, Typed, VariantChoice, program_at};
 use crate::kit::error::{OpenError, ReadError};
 use crate::kit::place::Place;
 use crate::syntax::python::Problem;
@@ -148,9 +148,10 @@ impl Loader for CustomLoader {
         {
             return Some(Pattern::Exact(inside.to_owned()));
         }
-        let Some(name) = path.strip_prefix(&tests).ok().and_then(Path::to_str) else {
+        let Some(name) = path.strip_prefix(&tests).ok().and_then(Path::to_slashed) else {
             return tests.starts_with(path).then_some(Pattern::All);
         };
+        let name = &*name;
         if path.is_file() {
             return Some(Pattern::Exact(
                 if keep_extensions { name } else { stem(name) }.to_owned(),
@@ -233,15 +234,10 @@ impl CustomOpening<'_> {
     pub(crate) fn program(&self, word: &Template, places: &SuitePlaces) -> Result<Program, Hole> {
         match (word.only(), word.text()) {
             (Some(Hole::Shell), _) => return Ok(self.run.engine()),
-            (_, Some(name)) if !name.contains('/') => {
+            (_, Some(name)) if !name.contains(std::path::is_separator) => {
                 return Ok(Program::Shell(Arg::Text(crate::kit::on_path(name))));
             }
-            (_, Some(path)) => {
-                return Ok(Program::Shell(Arg::below(
-                    self.root,
-                    &normalize(&self.root.join(path)),
-                )));
-            }
+            (_, Some(path)) => return Ok(program_at(self.root, path.as_ref())),
             _ => {}
         }
         let filled = word
@@ -249,10 +245,12 @@ impl CustomOpening<'_> {
             .into_iter()
             .next()
             .unwrap_or(Arg::Text(String::new()));
-        Ok(Program::Shell(match filled {
-            Arg::Embedded { .. } => Arg::below(self.root, Path::new(&filled.resolve(self.root))),
-            other => other,
-        }))
+        Ok(match filled {
+            Arg::Path(_) | Arg::Embedded { .. } => {
+                program_at(self.root, filled.resolve(self.root).as_ref())
+            }
+            other => Program::Shell(other),
+        })
     }
 }
 

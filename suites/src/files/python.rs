@@ -5,7 +5,7 @@ use std::ffi::{OsStr, OsString};
 use std::time::Instant;
 
 use flotilla_messages::untrusted::{LONG, untrusted_text};
-use flotilla_messages::{ListCommand, ListOutput};
+use flotilla_messages::{ListCommand, ListOutput, System};
 use serde::de::DeserializeOwned;
 
 use crate::kit::error::ListError;
@@ -42,7 +42,9 @@ impl PythonScript {
             "import os; exec(os.environ.pop(\"{SOURCE_VARIABLE}\"))  # {}",
             self.purpose
         );
-        let mut argv = ["python3", "-B", "-c", &code].map(OsString::from).to_vec();
+        let mut argv = [System::HOST.python(), "-B", "-c", &code]
+            .map(OsString::from)
+            .to_vec();
         argv.extend(args);
         let env = BTreeMap::from([(SOURCE_VARIABLE.into(), self.source.into())]);
         let (timeout, limit) = listings.limit(Instant::now());

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use flotilla_messages::with_bytes_shown;
-use flotilla_os::ReadRoot;
+use flotilla_os::{PathExt, ReadRoot};
 
 use crate::kit::error::ReadError;
 
@@ -280,8 +280,8 @@ impl Directory {
     /// # Errors
     /// The target cannot be resolved.
     fn follow(&self, path: &Path) -> std::io::Result<Option<Rc<Link>>> {
-        let target = fs::canonicalize(path)?;
-        let from = fs::canonicalize(&self.path)?;
+        let target = path.real_path()?;
+        let from = self.path.real_path()?;
         let mut within = from.starts_with(&target);
         let mut link = &self.links;
         while let Some(Link { from, before }) = link.as_deref() {

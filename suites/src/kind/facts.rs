@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::case::normalize;
 use flotilla_messages::nearest::nearest;
-use flotilla_messages::{Arg, Program};
+use flotilla_messages::{Arg, Program, System};
 use flotilla_os::ReadRoot;
 
 use crate::expectations::{Syntax, Variables, Vocabulary};
@@ -102,7 +102,7 @@ impl RunFacts {
     /// Returns the build's program of this name. `--shell` stands in for the [engine](Self::engine) alone.
     pub fn program(&self, name: &str) -> Program {
         let root = self.root();
-        let at = |path: &Path| Program::Shell(Arg::below(root, &normalize(&root.join(path))));
+        let at = |path: &Path| program_at(root, path);
         let is_engine = name == self.rules.shell;
         match (&self.options.shell, self.program_dir()) {
             (Shell::Builtin, _) if is_engine => Program::Builtin,
@@ -151,6 +151,12 @@ impl RunFacts {
             _ => String::new(),
         }
     }
+}
+
+/// Returns the program at a path that is absolute or relative to the root. On Windows, `.exe` may be left out.
+pub fn program_at(root: &Path, path: &Path) -> Program {
+    let path = normalize(&root.join(path));
+    Program::Shell(Arg::below(root, &System::HOST.program(&path)))
 }
 
 /// The rules by which a tree's own runner plans a run.

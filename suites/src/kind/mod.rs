@@ -22,7 +22,9 @@ use crate::kit::place::Place;
 mod facts;
 mod suite;
 
-pub use facts::{Build, Conventions, DEFAULT, Lists, Mode, RunFacts, TreeRules, Variant, Variants};
+pub use facts::{
+    Build, Conventions, DEFAULT, Lists, Mode, RunFacts, TreeRules, Variant, Variants, program_at,
+};
 pub use suite::{
     Bound, CaseContext, EMPTY, Engine, FileError, Needs, OwnFlags, PreparedTest, Scoring,
     SkippedByHost, Source, Strictness, SuiteKind, TERM_GRACE, TestError, TestFlags, TestKey,

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use flotilla_messages::{
     Arg, Expectation, Judge, Labels, MarkedFlaky, NodeJudge, NodeTemplate, Outcome, ProcessSetup,
-    Streams, Supplied, TestCase,
+    Streams, Supplied, System, TestCase,
 };
 
 use super::checkout::NodeCheckout;
@@ -69,7 +69,13 @@ impl NodePrepared {
             .skip_tests
             .iter()
             .find(|part| path.to_string_lossy().contains(*part));
+        let lacks_terminal =
+            System::HOST == System::Windows && suite.config.class == SuiteClass::Terminal;
         let skipped = match by_option {
+            // Node 18 `test/pseudo-tty/testcfg.py` lists no tests there.
+            None if lacks_terminal => {
+                Some(("Windows has no pseudo-terminals for tests".into(), true))
+            }
             Some(part) => Some((format!("--skip-tests={part}"), false)),
             None => runtime
                 .lack(&suite.name, &directives.flags, &source)
@@ -192,7 +198,7 @@ impl NodePrepared {
         let class = self.suite.config.class;
         let may_ask = suite.checkout.own.reads_address_space && !self.has_expected_output();
         let address_space = match self.directives.address_space {
-            _ if !cfg!(target_os = "linux") => None,
+            _ if System::HOST != System::Linux => None,
             Some(asked) if may_ask => Some(asked),
             _ => (class == SuiteClass::WasmAllocation).then_some(5 << 30),
         };

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use flotilla_messages::Program;
+use flotilla_messages::{Program, System};
 use flotilla_os::ReadRoot;
 
 use super::runtime::{BinaryFacts, ProbeError, Runtime};
@@ -115,7 +115,7 @@ impl NodeCheckout {
             .is_some_and(|version| version.contains("fips"));
         let variables = [
             ("mode", self.run.build.mode.label()),
-            ("system", std::env::consts::OS),
+            ("system", System::HOST.node_name()),
             ("arch", &facts.arch),
             (
                 "type",

@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
+use flotilla_messages::System;
 use flotilla_os::ReadRoot;
 
 use super::checkout::{NodeCheckout, testcfg};
@@ -223,6 +224,14 @@ pub fn build_dirs(options: &Options) -> Vec<(PathBuf, &str)> {
         .iter()
         .map(|&mode| (outdir.join(name(mode)), mode))
         .collect();
+    if System::HOST == System::Windows && arch(options).is_none() {
+        // That is where Visual Studio puts its builds (Node 18 `tools/test.py`: GetVm).
+        dirs.extend(
+            modes
+                .iter()
+                .map(|&mode| (options.root.join(name(mode)), mode)),
+        );
+    }
     if options.outdir != Options::default().outdir {
         let is_debug = options.mode.is_none() && outdir.ends_with("Debug");
         dirs.extend(
@@ -245,7 +254,9 @@ fn arch(options: &Options) -> Option<&str> {
 /// An invalid option, or a file of the tree that cannot be read.
 pub fn facts(options: Options) -> Result<RunFacts, OpenError> {
     let dirs = build_dirs(&options);
-    let built = dirs.iter().find(|(dir, _)| dir.join(NODE).exists());
+    let built = dirs
+        .iter()
+        .find(|(dir, _)| System::HOST.program(&dir.join(NODE)).exists());
     let chosen = match built {
         Some(built) if options.uses_own_engine() => Some(built),
         _ => dirs.first(),

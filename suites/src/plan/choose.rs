@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use flotilla_messages::name::{PrintedName, unquote};
 use flotilla_messages::nearest::nearest;
 use flotilla_messages::with_bytes_shown;
+use flotilla_os::PathExt;
 
 use super::kinds::{Kinds, SUITE_FILE};
 use super::narrow::Exclusion;
@@ -684,7 +685,8 @@ fn missing_file(text: &str, test_root: &Path, root: &Path, known: &[String]) -> 
         .strip_prefix(dir)
         .or_else(|_| path.strip_prefix(test_root))
         .ok()?
-        .to_str()?;
+        .to_slashed()?;
+    let inside = &*inside;
     let bare = inside
         .strip_suffix(".js")
         .or_else(|| inside.strip_suffix(".mjs"))

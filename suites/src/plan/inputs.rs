@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::{Arg, Program};
+use flotilla_os::PathExt;
 
 use super::tree::Tree;
 use crate::kind::{Bound, Engine, Needs, RunFacts};
@@ -281,7 +282,7 @@ fn with_what_it_loads(root: &Path, engine: &Path) -> Vec<PathBuf> {
             .is_some_and(|kind| LOADED.iter().any(|loaded| kind == *loaded));
         known || name.to_string_lossy().contains(".so.")
     };
-    let real = |path: &Path| root.join(path).canonicalize().ok();
+    let real = |path: &Path| root.join(path).real_path().ok();
     let real_root = real(Path::new(""));
     let real_engine = real(engine);
     let belongs = |file: PathBuf| {

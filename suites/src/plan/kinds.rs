@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_messages::case::normalize;
+use flotilla_os::PathExt;
 
 use crate::custom::CustomLoader;
 use crate::kind::{Loader, RunFacts, TreeKind, any_suite};
@@ -162,7 +163,7 @@ fn is_suite(dir: &Path, name: &str) -> bool {
 
 /// Returns the suite that an existing file belongs to, in whatever tree it lies. No program is run to find that out.
 pub fn suite_of_file(file: &Path) -> Option<String> {
-    let file = file.canonicalize().ok().filter(|file| file.is_file())?;
+    let file = file.real_path().ok().filter(|file| file.is_file())?;
     let name_of = |path: &Path| {
         path.file_name()
             .unwrap_or_default()

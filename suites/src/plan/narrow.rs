@@ -9,6 +9,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use flotilla_messages::nearest::{hint, nearest};
+use flotilla_os::PathExt;
 
 use super::choose::SelectionContext;
 use super::test::Test;
@@ -189,7 +190,7 @@ impl Narrowing {
                     Source::File(path) => {
                         changed.has_test(&path)
                             || path
-                                .canonicalize()
+                                .real_path()
                                 .is_ok_and(|target| changed.has_test(&target))
                     }
                     Source::Text(_) => false,

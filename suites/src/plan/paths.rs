@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::case::normalize;
+use flotilla_os::PathExt;
 
 use super::kinds::Kinds;
 use crate::files::select::{Origin, Pattern, Selector};
@@ -37,7 +38,7 @@ impl Places<'_> {
                 if inside == Path::new(dir) {
                     return None;
                 }
-                let text = format!("{}/{}", inside.to_str()?, rest.trim_start_matches('/'));
+                let text = format!("{}/{}", inside.to_slashed()?, rest.trim_start_matches('/'));
                 Selector::new(&text, Origin::Named)
             }
             None => self
@@ -67,10 +68,7 @@ impl Places<'_> {
             .map(|place| normalize(&place.join(text)))
             .collect();
         // The path may lead through symbolic links.
-        places.extend(
-            self.here
-                .and_then(|here| here.join(text).canonicalize().ok()),
-        );
+        places.extend(self.here.and_then(|here| here.join(text).real_path().ok()));
         places.into_iter()
     }
 
@@ -83,7 +81,7 @@ impl Places<'_> {
 
     /// Returns the selector for a path in a suite. `text` is what was typed for it.
     fn selector_for(&self, path: &Path, text: &str) -> Option<Selector> {
-        let inside = self.within(path)?.to_str()?;
+        let inside = &*self.within(path)?.to_slashed()?;
         let (suite, rest) = inside.split_once('/').unwrap_or((inside, ""));
         let dir = self.test_root.join(suite);
         if !dir.is_dir() {

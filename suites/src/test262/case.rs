@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use flotilla_messages::judge::HarnessReport;
 use flotilla_messages::{Arg, Judge, Labels, Phase, Recipe, TestCase, WarmRun};
-use flotilla_os::ReadRoot;
+use flotilla_os::{PathExt, ReadRoot};
 
 use super::TIMEOUT;
 use super::choice::imports;
@@ -121,7 +121,7 @@ impl TestSource {
             // Resolving costs a system call for each directory, and almost no include needs it.
             let file = dir.join(name);
             (name.contains('/') || file.is_symlink())
-                && matches!((file.canonicalize(), dir.canonicalize()), (Ok(file), Ok(dir)) if !file.starts_with(&dir))
+                && matches!((file.real_path(), dir.real_path()), (Ok(file), Ok(dir)) if !file.starts_with(&dir))
         };
         match self.matter.includes.iter().find(|name| leads_out(name)) {
             Some(name) if !leads_out(BEFORE_ALL[0]) => Err(IncludeError::Link(name.clone())),

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use flotilla_messages::case::normalize;
 use flotilla_messages::nearest::{hint, nearest};
-use flotilla_os::ReadRoot;
+use flotilla_os::{PathExt, ReadRoot};
 
 use super::SUITE;
 use super::frontmatter::Frontmatter;
@@ -72,12 +72,12 @@ fn seen_from(here: &Path, root: &Path, path: &str) -> Option<String> {
     let tests = root.join("test");
     if !seen.starts_with(root) {
         // The path may lead through symbolic links.
-        seen = seen.canonicalize().unwrap_or(seen);
+        seen = seen.real_path().unwrap_or(seen);
     }
     if seen == root || seen == here && root.starts_with(here) {
         return Some("test".into());
     }
-    let inside = seen.strip_prefix(tests).ok()?.to_str()?;
+    let inside = &*seen.strip_prefix(tests).ok()?.to_slashed()?;
     (seen.exists() || !here.starts_with(root)).then(|| format!("test/{inside}"))
 }
 

@@ -6,6 +6,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use flotilla_messages::System;
+
 use super::build::{V8Build, host_arch};
 use super::dialect::{Dialect, Layout, Property};
 use crate::kit::options::Options;
@@ -23,9 +25,10 @@ pub fn environment(
     build: &V8Build,
     options: &Options,
     dialect: &Dialect,
+    system: System,
 ) -> BTreeMap<String, String> {
     let is_classic = dialect.layout == Layout::PerMode;
-    let symbolizer = symbolizer(build, options, dialect);
+    let symbolizer = symbolizer(build, options, dialect, system);
     let mut variables: BTreeMap<&str, Vec<String>> = BTreeMap::new();
 
     // The options for coverage replace those of AddressSanitizer, as in V8.
@@ -53,8 +56,12 @@ pub fn environment(
         if !is_classic {
             words.push(format!(
                 "detect_leaks={}",
-                u8::from(cfg!(target_os = "linux") && !may_leak)
+                u8::from(system == System::Linux && !may_leak)
             ));
+        }
+        if !is_classic && system == System::Windows {
+            // V8 switches this check off there (crbug.com/967663).
+            words.push("detect_stack_use_after_return=0".into());
         }
     }
     if build.has(Property::Ubsan) || build.has(Property::Cfi) {
@@ -98,18 +105,21 @@ pub fn environment(
 }
 
 /// Returns the option that names the tree's symbolizer, if the tree has one.
-fn symbolizer(build: &V8Build, options: &Options, dialect: &Dialect) -> Option<String> {
+fn symbolizer(
+    build: &V8Build,
+    options: &Options,
+    dialect: &Dialect,
+    system: System,
+) -> Option<String> {
     let is_native_arm64 =
-        cfg!(target_os = "linux") && build.arch == "arm64" && host_arch() == "arm64";
+        system == System::Linux && build.arch == "arm64" && host_arch() == "arm64";
     let path = match dialect.arm64_symbolizer {
         Some(path) if is_native_arm64 => path,
         _ => SYMBOLIZER,
     };
-    options
-        .root
-        .join(path)
-        .is_file()
-        .then(|| format!("external_symbolizer_path={path}"))
+    let path = system.program(path.as_ref());
+    let is_there = options.root.join(&path).is_file();
+    is_there.then(|| format!("external_symbolizer_path={}", path.display()))
 }
 
 /// Formats a path for a sanitizer: a path with characters that separate options is quoted.
@@ -149,7 +159,21 @@ mod tests {
         };
         change(&mut options);
         let build = V8Build::read(&options, dialect, false).unwrap();
-        environment(&build, &options, dialect)
+        environment(&build, &options, dialect, System::Linux)
+    }
+
+    #[test]
+    fn address_sanitizer_checks_less_outside_of_linux() {
+        let root = tempfile::tempdir().unwrap();
+        let options = Options {
+            root: root.path().into(),
+            build_with: ["asan".into()].into(),
+            ..Options::default()
+        };
+        let build = V8Build::read(&options, &V9_2, false).unwrap();
+        let asan = |system| environment(&build, &options, &V9_2, system)["ASAN_OPTIONS"].clone();
+        assert!(asan(System::MacOs).ends_with(":detect_leaks=0"));
+        assert!(asan(System::Windows).ends_with(":detect_leaks=0:detect_stack_use_after_return=0"));
     }
 
     fn one<'a>(variables: &'a BTreeMap<String, String>, name: &str) -> &'a str {
@@ -175,11 +199,11 @@ mod tests {
     fn each_sanitizer_gets_the_same_options_as_in_v8() {
         let symbolizer = format!("external_symbolizer_path={SYMBOLIZER}");
         let asan = variables(&V9_2, &["asan"], |_| ());
-        let leaks = if cfg!(target_os = "linux") { 1 } else { 0 };
+
         assert_eq!(
             one(&asan, "ASAN_OPTIONS"),
             format!(
-                "{symbolizer}:allow_user_segv_handler=1:allocator_may_return_null=1:detect_leaks={leaks}"
+                "{symbolizer}:allow_user_segv_handler=1:allocator_may_return_null=1:detect_leaks=1"
             )
         );
         assert_eq!(

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use flotilla_messages::{Arg, Program};
+use flotilla_messages::{Arg, Program, System};
 
 use super::build::variables::{check_keys, variables};
 use super::build::{V8Build, config_of};
@@ -116,7 +116,7 @@ impl V8Tree {
     /// Returns the program that a shell's name stands for.
     pub(super) fn program(&self, shell: &str) -> Program {
         if shell == PYTHON {
-            Program::Shell(Arg::Text(on_path(shell)))
+            Program::Shell(Arg::Text(on_path(System::HOST.python())))
         } else {
             self.run.program(shell)
         }
@@ -299,7 +299,7 @@ fn effects(
         detected: build.detected(),
         variables: variables(options, build, tables, detected, &extra_flags),
         extra_flags,
-        env: sanitizers::environment(build, options, dialect),
+        env: sanitizers::environment(build, options, dialect, System::HOST),
         symbolizer: build.is(SANITIZED).then_some(sanitizers::SYMBOLIZER),
         timeout_factor: timeout_factor(build, tables, dialect),
         is_predictable,

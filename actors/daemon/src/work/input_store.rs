@@ -16,6 +16,7 @@ use flotilla_messages::inputs::{
 use flotilla_messages::port::activity::StoreSize;
 use flotilla_messages::port::work::LARGE_BLOB;
 use flotilla_net::link::LinkId;
+use flotilla_os::PathExt;
 use flotilla_os::files::create_private_dirs;
 use flotilla_os::linux::trash::remove_tree;
 use flotilla_store::blobs::{BlobError, BlobStore, Owner, Piece, PinId};
@@ -630,7 +631,7 @@ impl InputStore {
 /// Returns the directory of workspaces by the path that tests see, since that path is what is replaced in their output.
 fn work(paths: &StorePaths) -> Result<PathBuf, StoreError> {
     create_private_dirs(&paths.work).map_err(not_created(&paths.work))?;
-    let found = paths.work.canonicalize();
+    let found = paths.work.real_path();
     found.map_err(|source| StoreError::Io {
         doing: "find",
         path: paths.work.clone(),

@@ -6,6 +6,7 @@ use flotilla_messages::port::work::JudgedRun;
 use flotilla_messages::{
     Arg, Baseline, Comparison, Exit, Outcome, Program, Reason, SourceLine, TestCase,
 };
+use flotilla_os::PathExt;
 
 /// The file name that stands for the built-in shell in [`Baseline::engine`].
 pub const BUILTIN_ENGINE: &str = "";
@@ -70,7 +71,7 @@ fn on_baseline(baseline: &Baseline, case: &TestCase) -> TestCase {
 /// Whether two cases have the same file as their program, as a wrapper or a wrong baseline has.
 fn have_same_program(one: &TestCase, other: &TestCase, root: &Path) -> bool {
     let file = |case: &TestCase| match &case.program {
-        Program::Shell(path) => root.join(path.resolve(root)).canonicalize().ok(),
+        Program::Shell(path) => root.join(path.resolve(root)).real_path().ok(),
         Program::Builtin => None,
     };
     file(one).is_some_and(|one| Some(one) == file(other))

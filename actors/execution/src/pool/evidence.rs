@@ -12,8 +12,8 @@ use flotilla_messages::untrusted::{SHORT, untrusted_lines};
 use flotilla_messages::{
     Captured, Exit, Judgement, Outcome, Output, Reason, Recipe, SourceExcerpt, SourceLine, TestCase,
 };
-use flotilla_os::ReadRoot;
 use flotilla_os::machine::oom_kills;
+use flotilla_os::{PathExt, ReadRoot};
 
 use super::client_paths::ClientPaths;
 use super::scratch_dir::read_tree_file;
@@ -101,8 +101,8 @@ impl RunEvidence<'_> {
 /// lines end up in reports that may be published.
 fn excerpt(root: &ReadRoot, place: &SourceLine) -> Option<SourceExcerpt> {
     // A link may lead anywhere, so the path of the file itself decides.
-    let file = root.join(&place.file).canonicalize().ok()?;
-    let below_root = file.strip_prefix(root.canonicalize().ok()?).ok()?;
+    let file = root.join(&place.file).real_path().ok()?;
+    let below_root = file.strip_prefix(root.real_path().ok()?).ok()?;
     if below_root
         .iter()
         .any(|part| part.as_encoded_bytes().starts_with(b"."))

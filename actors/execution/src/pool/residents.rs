@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use flotilla_messages::{Program, TestCase};
-use flotilla_os::process::{Launch, Launcher, Resident};
+use flotilla_os::process::{HAS_FORK_SERVER, Launch, Launcher, Resident};
 
 /// The number of tests after which a fork server is replaced: it cannot free what it has prepared, and each fork copies
 /// the page tables of all that. Far fewer would spend the gain on preparing the same harnesses again.
@@ -80,7 +80,8 @@ impl Residents {
 
 /// Whether a fork is the same to a test as a new process with these words.
 pub(super) fn can_fork(case: &TestCase, argv: &[OsString], builtin: &[OsString]) -> bool {
-    case.program == Program::Builtin
+    HAS_FORK_SERVER
+        && case.program == Program::Builtin
         && case.process.is_none()
         && !builtin.is_empty()
         && argv.starts_with(builtin)

@@ -1,31 +1,17 @@
 //! How a process is started: its command, its standard streams, and why it may fail to start.
 
 use std::collections::BTreeMap;
-use std::ffi::{CString, OsStr, OsString};
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
-use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
-use std::os::unix::fs::OpenOptionsExt;
-use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::ffi::{OsStr, OsString};
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitStatus, Stdio};
+use std::process::Command;
 use std::sync::OnceLock;
 
-use flotilla_messages::LeaseId;
-use nix::spawn::{PosixSpawnAttr, PosixSpawnFileActions, PosixSpawnFlags, posix_spawn};
-use nix::sys::signal::SigSet;
-use rustix::fs::{Mode, OFlags};
-use rustix::io::{Errno, ioctl_fionbio, retry_on_intr};
-use rustix::process::{Pid, WaitOptions, waitpid};
-use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
-use rustix::termios::{LocalModes, OptionalActions, OutputModes, tcgetattr, tcsetattr};
+use flotilla_messages::{LeaseId, System};
 
-use super::hang::HangInspector;
-use super::output::OutputSource;
-use super::resident::Resident;
+use super::{HangInspector, Orphans, marker, system};
+use crate::errors::errno;
 use crate::files::has_execute_bit;
-use crate::process::marker;
-use crate::process::orphans::Orphans;
 use crate::{ReadRoot, THREAD_LIMIT, is_shortage};
 
 /// A command to start.
@@ -118,20 +104,20 @@ impl ProcessError {
     /// working directory of the program.
     pub(super) fn from_spawn(program: &Path, dir: &Path, source: io::Error) -> Self {
         let exists = program.exists();
-        let hint = match Errno::from_io_error(&source) {
-            Some(Errno::NOENT) if !dir.is_dir() => " (the working directory does not exist)",
-            Some(Errno::NOENT) if exists => {
+        let hint = match source.kind() {
+            ErrorKind::NotFound if !dir.is_dir() => " (the working directory does not exist)",
+            ErrorKind::NotFound if exists => {
                 " (the file exists, but its interpreter or loader does not)"
             }
-            Some(Errno::NOEXEC) => {
+            _ if errno(&source) == Some(libc::ENOEXEC) => {
                 " (neither a program for this machine nor a script with a `#!` line)"
             }
-            Some(Errno::ACCESS) if has_execute_bit(program) => {
+            _ if errno(&source) == Some(libc::EACCES) && has_execute_bit(program) => {
                 " (its file system may be mounted noexec)"
             }
-            Some(Errno::ACCESS) if exists => " (not executable)",
-            Some(Errno::AGAIN) => THREAD_LIMIT,
-            Some(Errno::TOOBIG) => " (arguments and environment are too long)",
+            ErrorKind::PermissionDenied if exists => " (not executable)",
+            ErrorKind::WouldBlock => THREAD_LIMIT,
+            ErrorKind::ArgumentListTooLong => " (arguments and environment are too long)",
             _ => "",
         };
         Self::Spawn {
@@ -147,11 +133,11 @@ impl ProcessError {
         match self {
             Self::Spawn {
                 source, program, ..
-            } => match Errno::from_io_error(source) {
-                Some(Errno::TOOBIG) => false,
-                Some(Errno::ACCESS) => has_execute_bit(program),
-                Some(Errno::NOENT) => program.exists() || !program.starts_with(root),
-                _ => source.kind() != io::ErrorKind::InvalidInput,
+            } => match source.kind() {
+                ErrorKind::ArgumentListTooLong | ErrorKind::InvalidInput => false,
+                ErrorKind::PermissionDenied => has_execute_bit(program),
+                ErrorKind::NotFound => program.exists() || !program.starts_with(root),
+                _ => true,
             },
             Self::Follow { source, .. } => is_shortage(source),
             Self::Prepare(_) | Self::NotInPath(_) => true,
@@ -167,7 +153,8 @@ pub struct Launcher {
     env: Vec<(OsString, OsString)>,
     path: Option<OsString>,
     /// Whether `root` is the working directory of this process.
-    entered: bool,
+    #[cfg_attr(windows, expect(dead_code))]
+    pub(super) entered: bool,
     umask: OnceLock<Option<u32>>,
 }
 
@@ -179,7 +166,7 @@ impl Launcher {
         env.retain(|(name, _)| name != marker::VARIABLE);
         let path = env
             .iter()
-            .find(|(name, _)| name == "PATH")
+            .find(|(name, _)| System::HOST.is_same_variable(name, "PATH"))
             .map(|(_, value)| value.clone());
         Self {
             root,
@@ -201,21 +188,6 @@ impl Launcher {
             entered: true,
             ..self
         })
-    }
-
-    /// Returns the first word of a command if it can be started [in place](spawn_in_place). A `Command` hides
-    /// a NUL in its words until std starts it.
-    pub(super) fn name_in_place<'a>(&self, launch: Launch<'a>) -> Option<&'a OsStr> {
-        let in_place = self.entered
-            && !matches!(launch.wiring, Wiring::Terminal(_))
-            && !launch
-                .argv
-                .iter()
-                .any(|word| word.as_encoded_bytes().contains(&0));
-        if !in_place {
-            return None;
-        }
-        launch.argv.first().map(OsString::as_os_str)
     }
 
     /// Returns the directory that commands run in, through which the files of tests are read.
@@ -246,16 +218,11 @@ impl Launcher {
     pub fn command(&self, launch: Launch<'_>) -> Result<Command, ProcessError> {
         let (word, args) = launch.argv.split_first().ok_or(ProcessError::Empty)?;
         let mut command = Command::new(self.program(word)?);
-        command
-            .arg0(word)
-            .args(args)
-            .current_dir(&self.root)
-            .env_clear();
-        if !matches!(launch.wiring, Wiring::Terminal(_)) {
-            command.process_group(0);
-        }
+        command.args(args).current_dir(&self.root).env_clear();
+        system::lead_group(&mut command, word, launch.wiring);
         for (name, value) in &self.env {
-            if launch.unset.is_empty() || !launch.unset.iter().any(|unset| name == unset.as_str()) {
+            let is_unset = |unset: &String| System::HOST.is_same_variable(name, unset);
+            if !launch.unset.iter().any(is_unset) {
                 command.env(name, value);
             }
         }
@@ -271,7 +238,7 @@ impl Launcher {
         if path.is_absolute() {
             return Ok(path.to_owned());
         }
-        if word.as_encoded_bytes().contains(&b'/') {
+        if path.file_name() != Some(word) {
             return Ok(self.root.join(path));
         }
         let found = self
@@ -286,194 +253,10 @@ impl Launcher {
         ProcessError::from_spawn(program, &self.root, source)
     }
 }
-
-/// How a process comes to be.
-pub(super) enum Starter<'a, 'b> {
-    Spawn(&'a mut Spawner<'b>),
-    /// A fork has the pipes of its server.
-    Fork {
-        server: &'a Resident,
-        args: &'a [OsString],
-    },
-}
-
-impl<'a> Starter<'a, '_> {
-    /// Returns our side of standard output and standard error.
-    pub(super) fn connect(&mut self, null: &File) -> io::Result<[OutputSource; 2]> {
-        match self {
-            Self::Spawn(spawner) => spawner.connect(null),
-            Self::Fork { server, .. } => server.sources(),
-        }
-    }
-
-    pub(super) fn spawn(&mut self, null: &File) -> io::Result<Pid> {
-        match self {
-            Self::Spawn(spawner) => spawner.spawn(null),
-            Self::Fork { server, args } => server.fork(args),
-        }
-    }
-
-    pub(super) fn close_write_ends(&mut self) {
-        if let Self::Spawn(spawner) = self {
-            spawner.close_write_ends();
-        }
-    }
-
-    pub(super) fn server(&self) -> Option<&'a Resident> {
-        match self {
-            Self::Spawn(_) => None,
-            Self::Fork { server, .. } => Some(server),
-        }
-    }
-}
-
-/// A command, with our copies of the ends that it writes to. While these are open its pipes never end, so a silent
-/// process that ends soon causes only one wake-up, by its exit.
-pub(super) struct Spawner<'a> {
-    command: Command,
-    wiring: Wiring<'a>,
-    /// The command's first word, if it is started by [`spawn_in_place`].
-    in_place: Option<&'a OsStr>,
-    /// Only then; otherwise the command has them.
-    write_ends: Option<[OwnedFd; 2]>,
-}
-
-impl<'a> Spawner<'a> {
-    pub(super) fn new(command: Command, wiring: Wiring<'a>, in_place: Option<&'a OsStr>) -> Self {
-        Self {
-            command,
-            wiring,
-            in_place,
-            write_ends: None,
-        }
-    }
-
-    /// Creates what standard output and standard error go to, and returns our side of it.
-    fn connect(&mut self, null: &File) -> io::Result<[OutputSource; 2]> {
-        let [(out, out_end), (err, err_end)] = match self.wiring {
-            Wiring::Pipes => [pipe()?, pipe()?],
-            Wiring::Files(path) => [nameless_file(path)?, nameless_file(path)?],
-            Wiring::Terminal(input) => {
-                let (ours, theirs) = terminal(input)?;
-                self.command
-                    .stdin(theirs.try_clone()?)
-                    .stdout(theirs.try_clone()?)
-                    .stderr(theirs);
-                return Ok([OutputSource::Pipe(ours), OutputSource::Ended]);
-            }
-        };
-        if self.in_place.is_some() {
-            self.write_ends = Some([out_end, err_end]);
-        } else {
-            self.command
-                .stdin(null.try_clone()?)
-                .stdout(out_end)
-                .stderr(err_end);
-        }
-        Ok([out, err])
-    }
-
-    fn spawn(&mut self, null: &File) -> io::Result<Pid> {
-        match self.in_place.zip(self.write_ends.as_ref()) {
-            Some((name, [out, err])) => spawn_in_place(
-                &self.command,
-                name,
-                [null.as_fd(), out.as_fd(), err.as_fd()],
-            ),
-            None => self.command.spawn().map(|child| Pid::from_child(&child)),
-        }
-    }
-
-    fn close_write_ends(&mut self) {
-        self.write_ends = None;
-        self.command
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null());
-    }
-}
-
-fn pipe() -> io::Result<(OutputSource, OwnedFd)> {
-    let (reader, writer) = io::pipe()?;
-    Ok((OutputSource::Pipe(reader.into()), writer.into()))
-}
-
-/// Creates a file at `path` and removes its name.
-fn nameless_file(path: &Path) -> io::Result<(OutputSource, OwnedFd)> {
-    let file = OpenOptions::new()
-        .read(true)
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(path)?;
-    fs::remove_file(path)?;
-    Ok((OutputSource::File(file.try_clone()?), file.into()))
-}
-
-/// Opens a pseudo-terminal as Node's `tools/pseudo-tty.py` does, and types `input`. Returns our side and the other.
-fn terminal(input: &[u8]) -> io::Result<(OwnedFd, OwnedFd)> {
-    let ours = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC)?;
-    grantpt(&ours)?;
-    unlockpt(&ours)?;
-    let flags = OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC;
-    let theirs = rustix::fs::open(ptsname(&ours, Vec::new())?, flags, Mode::empty())?;
-    let mut modes = tcgetattr(&theirs)?;
-    modes.output_modes -= OutputModes::ONLCR;
-    modes.local_modes -= LocalModes::ECHOCTL;
-    tcsetattr(&theirs, OptionalActions::Now, &modes)?;
-    ioctl_fionbio(&ours, true)?;
-    let mut ours = File::from(ours);
-    ours.write_all(input)
-        .map_err(|error| io::Error::other(format!("cannot type its input: {error}")))?;
-    Ok((ours.into(), theirs))
-}
-
-/// Starts the program of `command` with its arguments and no variables but its own, in the current directory and in a
-/// new process group. `streams` become its descriptors 0, 1 and 2, and must be none of these here.
-///
-/// Before its exec, the child of glibc's `posix_spawn` reads and then sets the action of each signal:
-/// 120 system calls, a seventh of the cost of a short test. If it is told to reset all signals, it
-/// does not read them. std cannot ask for that; nix can, but cannot set the child's directory. So
-/// only a process that works in the tree's root already can use this.
-fn spawn_in_place(
-    command: &Command,
-    arg0: &OsStr,
-    streams: [BorrowedFd<'_>; 3],
-) -> io::Result<Pid> {
-    let args = std::iter::once(arg0)
-        .chain(command.get_args())
-        .map(|arg| CString::new(arg.as_encoded_bytes()));
-    let env = command.get_envs().filter_map(|(name, value)| {
-        Some(CString::new(
-            [name.as_encoded_bytes(), b"=", value?.as_encoded_bytes()].concat(),
-        ))
-    });
-    let args = args.collect::<Result<Vec<_>, _>>()?;
-    let env = env.collect::<Result<Vec<_>, _>>()?;
-    let mut actions = PosixSpawnFileActions::init()?;
-    for (number, stream) in (0..).zip(streams) {
-        actions.add_dup2(stream.as_raw_fd(), number)?;
-    }
-    let mut attributes = PosixSpawnAttr::init()?;
-    attributes.set_sigdefault(&SigSet::all())?;
-    attributes.set_flags(
-        PosixSpawnFlags::POSIX_SPAWN_SETSIGDEF | PosixSpawnFlags::POSIX_SPAWN_SETPGROUP,
-    )?;
-    let child = posix_spawn(command.get_program(), &actions, &attributes, &args, &env)?;
-    Pid::from_raw(child.as_raw()).ok_or_else(|| io::Error::other("the process has no number"))
-}
-
-/// Waits for the end of a child, however it was started.
-pub(super) fn reap(child: Pid) -> io::Result<ExitStatus> {
-    let ended = retry_on_intr(|| waitpid(Some(child), WaitOptions::empty()))?;
-    let (_, status) = ended.ok_or_else(|| io::Error::other("the process has not ended"))?;
-    Ok(ExitStatus::from_raw(status.as_raw()))
-}
-
+#[cfg(unix)]
 #[cfg(test)]
 mod tests {
-    use std::fs::File;
-    use std::os::fd::AsFd;
+    use rustix::io::Errno;
 
     use super::*;
 
@@ -556,25 +339,6 @@ mod tests {
         let env = [("PATH".into(), "first:directory:second".into())];
         let launcher = Launcher::new(root.path().into(), env.into_iter().collect());
         assert_eq!(launcher.program("d8".as_ref()).unwrap(), second);
-    }
-
-    #[test]
-    fn a_process_gets_its_name_its_variables_and_a_group_of_its_own() {
-        let mut command = Command::new("/bin/sh");
-        let script = "read -r _ _ _ _ group _ </proc/$$/stat; echo $0 $A$HOME $((group - $$)); echo no >&2; exit 3";
-        command.args(["-c", script]).env("A", "1");
-        let null = File::open("/dev/null").unwrap();
-        let (out, end) = io::pipe().unwrap();
-        let streams = [null.as_fd(), end.as_fd(), null.as_fd()];
-        let child = spawn_in_place(&command, "sh".as_ref(), streams).unwrap();
-        let missing =
-            spawn_in_place(&Command::new("/nowhere"), "sh".as_ref(), streams).unwrap_err();
-        drop(end);
-        assert_eq!(io::read_to_string(out).unwrap(), "sh 1 0\n");
-        assert_eq!(
-            (reap(child).unwrap().code(), missing.kind()),
-            (Some(3), io::ErrorKind::NotFound)
-        );
     }
 
     #[test]

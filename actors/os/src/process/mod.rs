@@ -4,42 +4,48 @@
 //! pause it through its [`StopSwitch`]. [`Orphans`] ends what a test leaves behind while this
 //! process lives, and the [`reaper`] does so if this process is killed.
 //!
-//! - A command is started by `posix_spawn`, since a fork costs several times as much once the parent
-//!   is large. std uses it as long as there is no `pre_exec` and the program's path is absolute.
-//! - The command leads its own process group. Standard input is null and both outputs are pipes,
-//!   unless its [`Wiring`] says otherwise.
-//! - The verdict comes from the leader's exit, never from the end of its output, because a
-//!   grandchild may hold the pipes. When the leader has ended, its group is killed, and the pipes
-//!   are emptied and closed.
-//! - A group is signalled only before its leader is reaped. Until then, the leader's number cannot
-//!   be given to another process.
+//! The verdict comes from the exit of the command's first process, the leader, and never from the end
+//! of its output, because a grandchild may hold the pipes. When the leader has ended, the rest of its
+//! tree is killed, and the pipes are emptied and closed.
+//!
+//! | | a tree is | if this process is killed | folders |
+//! |---|---|---|---|
+//! | Linux | a process group, and the orphans of a subreaper | the reaper searches `/proc` | `unix`, `linux` |
+//! | macOS | a process group | a guard of each worker kills its group | `unix`, `portable` |
+//! | Windows | a Job Object | the system ends each job | `windows`, `portable` |
+//!
+//! The feature `portable` gives Linux the row of macOS, so that it can be tested there.
 
-mod end_watch;
-mod forks;
+#[cfg(all(target_os = "linux", not(feature = "portable")))]
+#[path = "linux/mod.rs"]
+mod backend;
+#[cfg(not(all(target_os = "linux", not(feature = "portable"))))]
+#[path = "portable/mod.rs"]
+mod backend;
 mod hang;
 mod launch;
 pub mod marker;
-mod memory;
-mod orphans;
 mod output;
 pub mod preparation;
-pub mod reaper;
-mod resident;
 pub mod scratch;
 mod serial_lock;
 mod switch;
-#[cfg(test)]
-mod tests;
+#[cfg_attr(unix, path = "unix/mod.rs")]
+#[cfg_attr(windows, path = "windows/mod.rs")]
+mod system;
 mod worker;
 
-pub use end_watch::keep_child_status;
-pub use forks::{FORK_SERVER, ForkServer};
+pub use backend::{HAS_FORK_SERVER, Orphans};
 pub use hang::{Hang, HangInspector, HungProcess, HungThread};
 pub use launch::{Launch, Launcher, ProcessError, Wiring};
 pub use marker::RunId;
-pub use orphans::Orphans;
 pub use output::{LiveOutput, LongReader};
-pub use resident::Resident;
 pub use serial_lock::SerialLock;
-pub use switch::{PausedProcess, StopStage, StopSwitch};
-pub use worker::{Ended, Limits, Worker};
+pub use switch::{StopStage, StopSwitch};
+#[cfg(unix)]
+pub use system::ForkServer;
+pub use system::{PausedProcess, Resident, Worker, keep_child_status, reaper};
+pub use worker::{Ended, Limits};
+
+/// The only argument that makes the built-in shell a fork server; internal.
+pub const FORK_SERVER: &str = "--fork-server";

@@ -1,19 +1,22 @@
 //! What a process prints: the part that is kept, and the latest part, which other threads can look at.
 
 use std::fs::File;
+#[cfg(unix)]
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
-use std::os::unix::fs::FileExt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use flotilla_messages::{Captured, CaseId, OutputViewer, PrintedTo, TestName};
-use rustix::fs::{FallocateFlags, fallocate};
+#[cfg(unix)]
 use rustix::io::{Errno, ioctl_fionbio, read};
+
+use crate::files::{free_space, read_at};
 
 /// How many bytes beyond the cap are read from a file at once.
 const MAX_BEHIND: u64 = 4 << 20;
 
 /// The result of reading from the pipe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg(unix)]
 pub(super) enum PipeRead {
     /// Bytes; there may be more.
     Some,
@@ -94,10 +97,11 @@ impl KeptOutput {
 /// What a stream is read from.
 pub(super) enum OutputSource {
     /// A pipe, or our side of a terminal. Poll says when to read it.
+    #[cfg(unix)]
     Pipe(OwnedFd),
     /// A file that the process writes. It is read from time to time.
     File(File),
-    /// Nothing, or nothing more.
+    /// Nothing, or nothing more. On Windows, the worker [adds](Stream::add) what its threads read from a pipe.
     Ended,
 }
 
@@ -108,6 +112,7 @@ pub(super) struct Stream<'a> {
     long: LongReader<'a>,
     /// Where others can look at the output, and the name of this stream there.
     live: Option<(&'a LiveOutput, PrintedTo)>,
+    #[cfg(unix)]
     non_blocking: bool,
 }
 
@@ -119,6 +124,7 @@ impl<'a> Stream<'a> {
             kept: KeptOutput::new(cap),
             long,
             live: None,
+            #[cfg(unix)]
             non_blocking: false,
         }
     }
@@ -131,6 +137,60 @@ impl<'a> Stream<'a> {
         }
     }
 
+    /// Reads what a file has gained. Does nothing for a pipe.
+    ///
+    /// Unlike a pipe, a file does not make the process wait. If it is more than [`MAX_BEHIND`] and the cap ahead, the
+    /// bytes in between are counted but not read, so that reading never delays the deadline for long.
+    pub(super) fn read_file(&mut self, buffer: &mut [u8]) {
+        let OutputSource::File(file) = &self.source else {
+            return;
+        };
+        let size = file.metadata().map_or(0, |metadata| metadata.len());
+        if size <= self.kept.total {
+            return;
+        }
+        let cap = self.kept.cap as u64;
+        self.read_file_until(size.min(cap.saturating_add(1)), buffer);
+        if self.kept.total > cap {
+            self.kept.total = self
+                .kept
+                .total
+                .max(size.saturating_sub(cap.saturating_add(MAX_BEHIND)));
+            self.read_file_until(size, buffer);
+        }
+        if let OutputSource::File(file) = &self.source
+            && self.kept.total > buffer.len() as u64
+        {
+            // Otherwise a test that never stops printing would fill the disk.
+            free_space(file, self.kept.total);
+        }
+    }
+
+    fn read_file_until(&mut self, end: u64, buffer: &mut [u8]) {
+        while let OutputSource::File(file) = &self.source
+            && self.kept.total < end
+            && let Ok(count @ 1..) = read_at(file, buffer, self.kept.total)
+        {
+            self.add(&buffer[..count]);
+        }
+    }
+
+    /// Takes the next bytes of the output.
+    pub(super) fn add(&mut self, bytes: &[u8]) {
+        if let Some((output, to)) = self.live {
+            output.add(to, bytes);
+        }
+        self.kept.add(bytes, self.long);
+    }
+
+    /// Closes the source and returns what was captured.
+    pub(super) fn finish(self) -> Captured {
+        self.kept.finish()
+    }
+}
+
+#[cfg(unix)]
+impl Stream<'_> {
     /// Returns the pipe, until its end has been reached.
     pub(super) fn pipe(&self) -> Option<BorrowedFd<'_>> {
         match &self.source {
@@ -172,66 +232,6 @@ impl<'a> Stream<'a> {
             }
         }
     }
-
-    /// Reads what a file has gained. Does nothing for a pipe.
-    ///
-    /// Unlike a pipe, a file does not make the process wait. If it is more than [`MAX_BEHIND`] and the cap ahead, the
-    /// bytes in between are counted but not read, so that reading never delays the deadline for long.
-    pub(super) fn read_file(&mut self, buffer: &mut [u8]) {
-        let OutputSource::File(file) = &self.source else {
-            return;
-        };
-        let size = file.metadata().map_or(0, |metadata| metadata.len());
-        if size <= self.kept.total {
-            return;
-        }
-        let cap = self.kept.cap as u64;
-        self.read_file_until(size.min(cap.saturating_add(1)), buffer);
-        if self.kept.total > cap {
-            self.kept.total = self
-                .kept
-                .total
-                .max(size.saturating_sub(cap.saturating_add(MAX_BEHIND)));
-            self.read_file_until(size, buffer);
-        }
-        if let OutputSource::File(file) = &self.source
-            && self.kept.total > buffer.len() as u64
-        {
-            free_space(file, self.kept.total);
-        }
-    }
-
-    fn read_file_until(&mut self, end: u64, buffer: &mut [u8]) {
-        while let OutputSource::File(file) = &self.source
-            && self.kept.total < end
-            && let Ok(count @ 1..) = file.read_at(buffer, self.kept.total)
-        {
-            self.add(&buffer[..count]);
-        }
-    }
-
-    fn add(&mut self, bytes: &[u8]) {
-        if let Some((output, to)) = self.live {
-            output.add(to, bytes);
-        }
-        self.kept.add(bytes, self.long);
-    }
-
-    /// Closes the source and returns what was captured.
-    pub(super) fn finish(self) -> Captured {
-        self.kept.finish()
-    }
-}
-
-/// Frees the first bytes of a file, so that a test that never stops printing does not fill the disk.
-fn free_space(file: &File, bytes: u64) {
-    // Some file systems have no holes, and then the file just stays as it is.
-    let _ = fallocate(
-        file,
-        FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE,
-        0,
-        bytes,
-    );
 }
 
 /// How much of a process's latest output can be looked at while it runs, in bytes.
@@ -309,9 +309,11 @@ impl LiveOutput {
     }
 }
 
+#[cfg(unix)]
 #[cfg(test)]
 mod tests {
     use std::io::{self, Write};
+    use std::os::unix::fs::FileExt;
 
     use proptest::prelude::*;
 

@@ -5,20 +5,12 @@
 
 use std::ffi::{OsStr, OsString};
 use std::io::{self, Write};
-use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode, Stdio};
 
 use flotilla_messages::{Exit, Output};
-use rustix::fs::Mode;
-use rustix::process::{
-    Resource, Rlimit, Signal, ioctl_tiocsctty, set_parent_process_death_signal, setrlimit, setsid,
-    umask,
-};
-use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGXFSZ};
 
-use super::launch::ProcessError;
-use crate::interrupts::survive;
-use crate::linux::namespaces::isolate_network;
+use super::ProcessError;
+use super::system::preparation::{execute, take_step};
 
 /// The first argument that makes a program call [`main`].
 pub const OPTION: &str = "--prepare-test";
@@ -98,55 +90,14 @@ impl PrepareStep {
             .find(|step| step.word() == word),
         }
     }
-
-    fn take(self) -> Result<(), PrepareError> {
-        let limit = |resource, soft, hard| {
-            setrlimit(
-                resource,
-                Rlimit {
-                    current: Some(soft),
-                    maximum: Some(hard),
-                },
-            )
-        };
-        let (what, done) = match self {
-            Self::OwnNetwork => return Ok(isolate_network()?),
-            Self::Terminal => (
-                "take its terminal",
-                setsid().and_then(|_| ioctl_tiocsctty(io::stdin())),
-            ),
-            Self::Attendant => (
-                "start a session",
-                setsid().and_then(|_| set_parent_process_death_signal(Some(Signal::TERM))),
-            ),
-            Self::Supervised => {
-                // The exec turns these handlers into the default actions.
-                survive(&[SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGXFSZ]);
-                (
-                    "follow its supervisor",
-                    set_parent_process_death_signal(Some(Signal::KILL)),
-                )
-            }
-            Self::NoCore => ("forbid core files", limit(Resource::Core, 0, 0)),
-            // The hard limit is that of Node's tools/test.py.
-            Self::AddressSpace(bytes) => (
-                "limit its address space",
-                limit(Resource::As, bytes, bytes.saturating_add(1)),
-            ),
-            Self::Umask(mask) => {
-                umask(Mode::from_raw_mode(mask & 0o777));
-                return Ok(());
-            }
-        };
-        done.map_err(|errno| PrepareError::Step {
-            what,
-            source: errno.into(),
-        })
-    }
 }
 
-/// Returns the command that takes these steps and then executes `argv`. `program` is this program.
+/// Returns the command that takes these steps and then executes `argv`. `program` is this program. Windows has
+/// no umask, core files or such limits, and starts `argv` itself.
 pub fn command(program: &OsStr, steps: &[PrepareStep], argv: Vec<OsString>) -> Vec<OsString> {
+    if cfg!(windows) {
+        return argv;
+    }
     let steps = steps.iter().map(|step| step.word().into());
     [program.into(), OPTION.into()]
         .into_iter()
@@ -189,15 +140,15 @@ pub fn main(words: &[OsString]) -> ExitCode {
     let take = |word: &OsString| {
         word.to_str()
             .and_then(PrepareStep::parse)
-            .ok_or(PrepareError::UnknownStep)?
-            .take()
+            .ok_or(PrepareError::UnknownStep)
+            .and_then(take_step)
     };
     let taken = parts.next().unwrap_or_default().iter().try_for_each(take);
     let reason = match (taken, parts.next().and_then(<[OsString]>::split_first)) {
         (Err(error), _) => error.to_string(),
         (Ok(()), None) => return ExitCode::SUCCESS,
         (Ok(()), Some((program, args))) => {
-            let error = Command::new(program).args(args).exec();
+            let error = execute(Command::new(program).args(args));
             ProcessError::from_spawn(program.as_ref(), ".".as_ref(), error).to_string()
         }
     };

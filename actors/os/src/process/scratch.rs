@@ -1,14 +1,11 @@
 //! The directory in which a run on this machine keeps generated files of tests. It is in the system's
 //! temporary directory and is removed at the end of the run.
 
-use std::fs::{self, DirBuilder};
-use std::io;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
-use rustix::process::geteuid;
-
-use crate::linux::trash::remove_tree;
+use crate::files::{dir_builder, is_own};
+use crate::process::backend::remove_tree;
 use crate::process::marker::RunId;
 
 /// Returns a run's directory. The reaper of the run finds it by the same name. `parent` replaces the system's directory.
@@ -25,11 +22,10 @@ pub fn path(run: &RunId, parent: Option<&Path>) -> PathBuf {
 /// The directory cannot be created, or something exists there that is not a directory of this user: anybody may write to the
 /// system's temporary directory.
 pub fn make(dir: &Path) -> io::Result<()> {
-    match DirBuilder::new().mode(0o700).create(dir) {
+    match dir_builder(0o700).create(dir) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
             let found = fs::symlink_metadata(dir)?;
-            let own = found.is_dir() && found.uid() == geteuid().as_raw();
-            if own {
+            if found.is_dir() && is_own(&found) {
                 Ok(())
             } else {
                 Err(io::Error::other(format!(
@@ -58,6 +54,7 @@ pub fn remove(dir: &Path) {
     }
 }
 
+#[cfg(unix)]
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::{PermissionsExt, symlink};

@@ -1,19 +1,17 @@
-//! Keeps the serial tests of all runs in one network namespace apart, with or without a daemon.
+//! Keeps the serial tests of all runs on a machine apart, with or without a daemon.
 //!
-//! The lock is the name of an abstract socket. Like a port, it belongs to the network namespace, is shared by all users,
-//! and is free again when its process dies.
+//! On Linux, the lock holds for all runs in one network namespace. Elsewhere it is a file, and holds for the runs that
+//! share a temporary directory.
 
-use std::io;
-use std::os::linux::net::SocketAddrExt;
-use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::time::{Duration, Instant};
 
-use crate::process::StopSwitch;
+use super::StopSwitch;
+use super::backend::{NamedLock, lock_hint, try_lock};
 
-/// The name that is bound while a serial test runs.
-const RUNNING: &str = "flotilla/serial-test";
-/// The name that is bound by whichever run is next. Without it, a run would take the lock again before another one looks.
-const NEXT: &str = "flotilla/serial-test-next";
+/// The lock that is held while a serial test runs.
+const RUNNING: &str = "serial-test";
+/// The lock that is held by whichever run is next. Without it, a run would take the lock again before another one looks.
+const NEXT: &str = "serial-test-next";
 /// The time between two attempts.
 const RETRY: Duration = Duration::from_millis(10);
 /// How long a test waits before the user is told.
@@ -21,8 +19,8 @@ const SILENT: Duration = Duration::from_secs(15);
 
 /// The right to run a serial test. Dropping it lets the next one run.
 pub struct SerialLock {
-    /// `None` where such sockets cannot be used. A daemon still keeps the runs of its machine apart.
-    _socket: Option<UnixDatagram>,
+    /// `None` where such locks cannot be used. A daemon still keeps the runs of its machine apart.
+    _lock: Option<NamedLock>,
 }
 
 impl SerialLock {
@@ -31,13 +29,18 @@ impl SerialLock {
         let begun = Instant::now();
         let mut told = false;
         let mut wait = |name| loop {
-            match bind(name) {
-                Err(error) if error.kind() == io::ErrorKind::AddrInUse => {}
-                bound => return Some(bound.ok()),
+            match try_lock(name) {
+                Ok(None) => {}
+                Ok(lock) => return Some(lock),
+                Err(error) => {
+                    log::debug!("cannot take the lock {name}: {error}");
+                    return Some(None);
+                }
             }
             if begun.elapsed() > SILENT && !std::mem::replace(&mut told, true) {
                 log::warn!(
-                    "waiting for a serial test of another run, which may be suspended; `ss -xap` shows @{RUNNING}"
+                    "waiting for a serial test of another run, which may be suspended; {}",
+                    lock_hint(RUNNING)
                 );
             }
             std::thread::sleep(RETRY);
@@ -47,11 +50,7 @@ impl SerialLock {
         };
         let _next = wait(NEXT)?;
         Some(Self {
-            _socket: wait(RUNNING)?,
+            _lock: wait(RUNNING)?,
         })
     }
-}
-
-fn bind(name: &str) -> io::Result<UnixDatagram> {
-    UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(name)?)
 }

@@ -8,6 +8,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::Extent;
+use flotilla_os::PathExt;
 use landlock::{
     ABI, Access, AccessFs, CompatLevel, Compatible, LandlockStatus, Ruleset, RulesetAttr,
     RulesetCreated, RulesetCreatedAttr, Scope, path_beneath_rules,
@@ -50,7 +51,7 @@ const LANDLOCK: ABI = ABI::V10;
 pub fn is_installed(path: &Path) -> bool {
     INSTALLED
         .iter()
-        .filter_map(|dir| fs::canonicalize(dir).ok())
+        .filter_map(|dir| Path::new(dir).real_path().ok())
         .any(|dir| path.starts_with(dir))
 }
 
@@ -79,7 +80,7 @@ impl Visible {
         let hidden: Vec<_> = confinement
             .hide
             .iter()
-            .filter_map(|dir| fs::canonicalize(dir).ok())
+            .filter_map(|dir| Path::new(dir).real_path().ok())
             .collect();
         for path in INSTALLED {
             if let Ok(real) = visible.resolve(path.as_ref()) {
@@ -171,7 +172,7 @@ impl Visible {
     }
 
     fn resolve(&mut self, path: &Path) -> std::io::Result<PathBuf> {
-        let real = fs::canonicalize(path)?;
+        let real = path.real_path()?;
         if real != path {
             self.aliases.insert(path.to_owned(), real.clone());
         }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use flotilla_messages::case::normalize;
+use flotilla_os::PathExt;
 use flotilla_store::inputs::{ScannedFile, WatchedFile};
 
 /// The number of bytes at the start of a file in which the paths of other files are looked for.
@@ -27,7 +28,7 @@ impl WatchedInputs {
             .map(|file| (file.into(), OnceLock::new()))
             .collect();
         Self {
-            root: root.canonicalize().unwrap_or_else(|_| root.to_owned()),
+            root: root.real_path().unwrap_or_else(|_| root.to_owned()),
             files,
             numbers: OnceLock::new(),
         }
@@ -94,7 +95,7 @@ impl WatchedInputs {
         let path = self.root.join(place);
         let past_links = || {
             self.numbers()
-                .get(&path.parent()?.canonicalize().ok()?.join(path.file_name()?))
+                .get(&path.parent()?.real_path().ok()?.join(path.file_name()?))
         };
         self.numbers().get(&path).or_else(past_links).copied()
     }

@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::packet::Version;
+use flotilla_os::PathExt;
 
 pub use self::loader::ElfError;
 use self::loader::{Library, Object, Search, read_elf};
@@ -86,7 +87,7 @@ pub fn survey(engines: &[PathBuf], environment: &[PathBuf]) -> Result<Survey, Su
                 found.foreign_arch = found
                     .foreign_arch
                     .or(object.kind.arch().filter(|arch| !runs_here(arch)));
-                let path = engine.canonicalize().unwrap_or_else(|_| engine.clone());
+                let path = engine.real_path().unwrap_or_else(|_| engine.clone());
                 open.push((path, object, Vec::new()));
             }
             None => found.not_elf = found.not_elf.or_else(|| Some(engine.clone())),
@@ -145,7 +146,7 @@ pub fn runs_here(arch: &str) -> bool {
 
 /// Whether a library lies directly in one of these directories, and is therefore sent with their other files.
 fn is_in(library: &Path, dirs: &BTreeSet<PathBuf>) -> bool {
-    let real = |dir: &Path| dir.canonicalize().ok();
+    let real = |dir: &Path| dir.real_path().ok();
     let dir = library.parent().and_then(real);
     dir.is_some() && dirs.iter().any(|known| real(known) == dir)
 }

@@ -20,8 +20,8 @@ use std::path::{Component, Path, PathBuf};
 use std::{fs, io};
 
 use flotilla_messages::inputs::{Digest, DirectoryError, NameError, PackError};
-use flotilla_os::ReadRoot;
 use flotilla_os::files::FileStamp;
+use flotilla_os::{PathExt, ReadRoot};
 
 pub use self::packs::Packs;
 pub use self::stat_cache::{SaveError, StatCache};
@@ -65,7 +65,10 @@ pub struct Placed {
 /// # Errors
 /// [`ScanError`] for anything that cannot be sent as it is, with its path, except for [`UnsentInputs`].
 pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanError> {
-    let root = fs::canonicalize(&selection.root).map_err(ScanError::io(&*selection.root))?;
+    let root = selection
+        .root
+        .real_path()
+        .map_err(ScanError::io(&*selection.root))?;
     let base = Base {
         root: root.clone(),
         place: PathBuf::new(),
@@ -82,7 +85,7 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
     let mut unsent = UnsentInputs::default();
     for Placed { source, place } in &selection.placed {
         let place = confined(place)?;
-        let path = fs::canonicalize(source).map_err(ScanError::io(source))?;
+        let path = source.real_path().map_err(ScanError::io(source))?;
         let base = Base {
             root: path.clone(),
             place: place.clone(),

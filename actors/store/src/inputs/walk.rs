@@ -12,7 +12,7 @@ use bytes::{Bytes, BytesMut};
 use flotilla_messages::file_times::is_settled;
 use flotilla_messages::inputs::{EntryKind, FileMode, Name, Target};
 use flotilla_os::files::{Directory, FileStamp};
-use flotilla_os::{ReadRoot, unix_nanos};
+use flotilla_os::{PathExt, ReadRoot, unix_nanos};
 use rayon::Scope;
 
 use super::ScanError;
@@ -207,7 +207,7 @@ impl Walk<'_> {
         entries: &[(OsString, FileType)],
         base: &Base,
     ) -> Result<FoundDirectory, ScanError> {
-        let directory = Directory::from(self.root.open_any(path).map_err(ScanError::io(path))?);
+        let directory = Directory::open_in(self.root, path).map_err(ScanError::io(path))?;
         to.leaves.reserve(entries.len());
         to.files.reserve(entries.len());
         for (name, kind) in entries {
@@ -230,12 +230,14 @@ impl Walk<'_> {
         kind: FileType,
         base: &Base,
     ) -> Result<(), ScanError> {
-        let parent =
-            fs::canonicalize(path.parent().unwrap_or(path)).map_err(ScanError::io(path))?;
+        let parent = path
+            .parent()
+            .unwrap_or(path)
+            .real_path()
+            .map_err(ScanError::io(path))?;
         let own_name = Path::new(path.file_name().unwrap_or_default());
         if parent.starts_with(self.root) {
-            let directory =
-                Directory::from(self.root.open_any(&parent).map_err(ScanError::io(path))?);
+            let directory = Directory::open_in(self.root, &parent).map_err(ScanError::io(path))?;
             return self.add(
                 to,
                 name,
@@ -397,7 +399,7 @@ fn link_target(root: &Path, place: &Path, path: &Path) -> Result<Target, ScanErr
     {
         return Ok(target);
     }
-    let inside = fs::canonicalize(path).ok().and_then(|real| {
+    let inside = path.real_path().ok().and_then(|real| {
         let inside = relative(
             place.parent().unwrap_or(Path::new("")),
             real.strip_prefix(root).ok()?,

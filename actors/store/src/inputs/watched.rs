@@ -12,7 +12,7 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 
 use flotilla_messages::inputs::Digest;
 use flotilla_os::files::FileStamp;
-use flotilla_os::unix_nanos;
+use flotilla_os::{PathExt, unix_nanos};
 
 use super::ScanError;
 use super::file::{self, BUFFER, Content, Location, SMALL};
@@ -167,7 +167,7 @@ impl WatchedFile {
     pub fn head(&self, most: u64) -> io::Result<Vec<u8>> {
         let mut bytes = Vec::with_capacity(most.min(self.first.size) as usize);
         let file = flotilla_os::files::open_unfollowed(&self.path)
-            .or_else(|_| flotilla_os::files::open_unfollowed(&fs::canonicalize(&self.path)?))?;
+            .or_else(|_| flotilla_os::files::open_unfollowed(&self.path.real_path()?))?;
         file.take(most).read_to_end(&mut bytes)?;
         Ok(bytes)
     }
@@ -197,7 +197,7 @@ impl WatchedFile {
 
     fn read(&self) -> Result<Content, ScanError> {
         file::digest(
-            Location::new(&fs::canonicalize(&self.path).map_err(ScanError::io(&self.path))?),
+            Location::new(&self.path.real_path().map_err(ScanError::io(&self.path))?),
             &mut vec![0; BUFFER],
         )
     }

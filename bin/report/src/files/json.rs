@@ -353,7 +353,7 @@ pub struct Record {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub subtest: Option<String>,
     pub variant_flags: Vec<String>,
-    pub exit_code: Option<i32>,
+    pub exit_code: Option<i64>,
     /// How long the process ran, in seconds.
     pub duration: f64,
     /// Maximum resident memory that was observed for the process, in bytes; 0 if it was not observed.

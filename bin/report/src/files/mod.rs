@@ -15,7 +15,7 @@ pub mod junit;
 pub mod regenerate;
 pub mod v8_logs;
 
-use std::fs::{self, File, OpenOptions, Permissions};
+use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,11 +23,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use flotilla_messages::RunEnd;
-use flotilla_os::files::{is_device, is_pipe, private_options, private_permissions};
+use flotilla_os::files::{
+    is_device, is_held_in_place, is_pipe, make_private, mark_as_being_written, private_options,
+};
 use flotilla_os::stdio::{
     names_stream, open_pipe_if_read, standard_stream, wait_for_room, write_to_pipe,
 };
-use flotilla_os::{ReadRoot, WriteRoot};
+use flotilla_os::{Access, PathExt, ReadRoot, WriteRoot};
 use flotilla_suites::{default_test_root, has_suite, is_google_test, suite_of_file};
 
 use crate::format::counted;
@@ -59,7 +61,7 @@ impl ReportFiles {
         self.inputs.extend(
             inputs
                 .into_iter()
-                .flat_map(|path| self.root.join(path).canonicalize()),
+                .flat_map(|path| self.root.join(path).real_path()),
         );
         self
     }
@@ -70,7 +72,9 @@ impl ReportFiles {
         if names_stream(path) {
             return Ok(());
         }
-        let name = path.to_str().filter(|name| !name.contains('/'));
+        let name = path
+            .to_str()
+            .filter(|name| !name.contains(std::path::is_separator));
         let what = if name
             .is_some_and(|name| has_suite(&self.root.join(default_test_root(&self.root)), name))
         {
@@ -158,12 +162,12 @@ impl ReportFiles {
             None => {
                 let file = opened.insert(self.log_with(path, false, private_options())?.file);
                 if file.metadata().is_ok_and(|file| file.is_file()) {
-                    if let Err(error) = file.try_lock() {
+                    if let Err(error) = mark_as_being_written(file) {
                         log::debug!("cannot lock {}: {error}", path.display());
                     }
                     // The file may be older than this run. Some file systems have no modes.
                     if matches!(standard_stream(path), Ok(None))
-                        && let Err(error) = file.set_permissions(private_permissions())
+                        && let Err(error) = make_private(file)
                     {
                         log::debug!("cannot make {} private: {error}", path.display());
                     }
@@ -433,7 +437,7 @@ impl ReportFile {
     /// # Errors
     /// [`ReportError`] with the system's error.
     pub fn write(&self, bytes: &[u8]) -> Result<(), ReportError> {
-        self.write_with(bytes, None)
+        self.write_with(bytes, Access::Usual)
     }
 
     /// Writes the whole file, and reports an error on standard error.
@@ -448,16 +452,12 @@ impl ReportFile {
     /// # Errors
     /// [`ReportError`] with the system's error.
     pub fn write_private(&self, bytes: &[u8]) -> Result<(), ReportError> {
-        self.write_with(bytes, Some(private_permissions()))
+        self.write_with(bytes, Access::Private)
     }
 
-    fn write_with(
-        &self,
-        bytes: &[u8],
-        permissions: Option<Permissions>,
-    ) -> Result<(), ReportError> {
+    fn write_with(&self, bytes: &[u8], access: Access) -> Result<(), ReportError> {
         let written = match &self.target {
-            Target::Replaced(path) => replace(path, bytes, permissions),
+            Target::Replaced(path) => replace(path, bytes, access),
             Target::Open(file) => match (&*file).write_all(bytes) {
                 // The reader of standard output has closed the pipe.
                 Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
@@ -479,10 +479,10 @@ impl ReportFile {
         })
     }
 
-    /// Removes what the file has now. One that is mounted in its place, as containers do, is emptied.
+    /// Removes what the file has now. One that cannot be removed, because it is mounted there or open, is emptied.
     pub fn discard_old(&self) {
         if let Target::Replaced(path) = &self.target
-            && fs::remove_file(path).is_err_and(|error| error.kind() == io::ErrorKind::ResourceBusy)
+            && fs::remove_file(path).is_err_and(|error| is_held_in_place(&error))
         {
             // If this fails, so does writing the report, which says why.
             let _ = fs::write(path, "");
@@ -523,7 +523,7 @@ impl Target {
             _ => {
                 let path = followed(path);
                 let (dir, name) = directory_and_name(&path)?;
-                dir.draft_with(name, None)?;
+                dir.draft_with(name, Access::Usual)?;
                 Ok(Self::Replaced(path))
             }
         }
@@ -540,21 +540,16 @@ pub(crate) fn followed(path: &Path) -> PathBuf {
         path.pop();
         path.push(target);
     }
-    match (path.parent().map(fs::canonicalize), path.file_name()) {
+    match (path.parent().map(Path::real_path), path.file_name()) {
         (Some(Ok(parent)), Some(name)) => parent.join(name),
         _ => path,
     }
 }
 
-/// Writes a file under another name and renames it, so that nobody sees half of it. `permissions` are those of the new
-/// file, if they are not the usual ones. `path` must be [`followed`] already.
-pub(crate) fn replace(
-    path: &Path,
-    bytes: &[u8],
-    permissions: Option<Permissions>,
-) -> io::Result<()> {
+/// Writes a file under another name and renames it, so that nobody sees half of it.  `path` must be [`followed`] already.
+pub(crate) fn replace(path: &Path, bytes: &[u8], access: Access) -> io::Result<()> {
     let (dir, name) = directory_and_name(path)?;
-    let mut draft = dir.draft_with(name, permissions)?;
+    let mut draft = dir.draft_with(name, access)?;
     draft.file.write_all(bytes)?;
     draft.replace()
 }
@@ -584,7 +579,7 @@ pub fn is_protected(path: &Path) -> bool {
 pub fn refuse_links(root: &ReadRoot, path: &Path) -> io::Result<()> {
     let is_in_tree = |link: &Path| {
         link.parent()
-            .and_then(|dir| dir.canonicalize().ok())
+            .and_then(|dir| dir.real_path().ok())
             .is_some_and(|dir| dir.starts_with(root))
     };
     if root.is_confined()

@@ -15,7 +15,7 @@ use flotilla_messages::{
     Arg, Event, EventKind, Judge, NodeJudge, NodeTemplate, Outcome, Output, Reporter, RunEnd,
     Stream, TestCase, TestReport,
 };
-use flotilla_os::WriteRoot;
+use flotilla_os::{Access, PathExt, WriteRoot};
 
 use super::{Delivery, ReportError, ReportFiles, followed, is_protected, outlook, replace};
 use crate::console::Console;
@@ -383,7 +383,8 @@ fn write_expected(root: &Path, path: &Path, bytes: &[u8]) -> Result<(), ReportEr
     };
     create().map_err(|source| ReportError::new(path, source))?;
     let (target, permissions) = check_expected(root, path)?;
-    replace(&target, bytes, permissions).map_err(|source| ReportError::new(path, source))
+    let access = permissions.map_or(Access::Usual, Access::Like);
+    replace(&target, bytes, access).map_err(|source| ReportError::new(path, source))
 }
 
 /// Checks whether a file may be written. Returns the path behind all links, and the permissions that the file has.
@@ -396,7 +397,7 @@ fn check_expected(root: &Path, path: &Path) -> Result<(PathBuf, Option<Permissio
 
 fn try_check(root: &Path, path: &Path) -> io::Result<(PathBuf, Option<Permissions>)> {
     let target = followed(path);
-    let Ok(inside) = target.strip_prefix(fs::canonicalize(root)?) else {
+    let Ok(inside) = target.strip_prefix(root.real_path()?) else {
         return Err(io::Error::other(format!(
             "it leads out of the tree, to {}",
             target.display()

@@ -11,6 +11,7 @@ use flotilla_messages::{
     CaseId, Cases, Entry, Event, EventKind, Labels, Moment, Progress, RunEnd, RunHeader, RunStatus,
     SkippedTest, TestCase, TestName, Unrunnable,
 };
+use flotilla_os::files::is_being_written;
 
 use super::RecordError;
 use super::form::run::{EndForm, MINOR_VERSION, RunBrief, RunInfo, StartForm};
@@ -19,7 +20,7 @@ use super::form::{
     CountsForm, EventLine, LineBody, bounded, each, micros, nanos, os_string, place_of, time_of,
 };
 use super::lines::{LogLines, NextLine};
-use super::store::{is_being_written, is_original};
+use super::store::is_original;
 
 /// How far a run is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

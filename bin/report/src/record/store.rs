@@ -8,13 +8,13 @@
 
 use std::ffi::OsString;
 use std::fmt;
-use std::fs::{self, File, Metadata, TryLockError};
+use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 use flotilla_os::files::{
-    BUILD_HISTORY_DIR, FileStamp, check_not_planted, create_private_dirs, private_options,
-    read_exact_at,
+    BUILD_HISTORY_DIR, FileStamp, check_not_planted, create_private_dirs, identity,
+    is_being_written, mark_as_being_written, private_options, read_exact_at,
 };
 use flotilla_os::machine::max_file_size;
 use rawzip::time::UtcDateTime;
@@ -23,7 +23,7 @@ use zstd::stream::raw::CParameter;
 
 use super::RecordError;
 use super::form::run::RunBrief;
-use super::form::{CountsForm, EventLine, LineBody, MAX_LINE_BYTES, micros};
+use super::form::{CountsForm, EventLine, LineBody, MAX_LINE_BYTES};
 use super::reader::RunReader;
 
 /// The number of runs that a store keeps.
@@ -263,14 +263,10 @@ impl RecordFile {
     /// Begins a record in an empty file. `is_own` tells whether the run is that of this process.
     pub(crate) fn new(number: u64, path: PathBuf, file: File, is_own: bool) -> io::Result<Self> {
         // On a file system without locks, a run that goes on looks like a killed one.
-        if let Err(error) = file.lock() {
+        if let Err(error) = mark_as_being_written(&file) {
             log::debug!("cannot lock {}: {error}", path.display());
         }
-        let mark = if is_own {
-            mark(&file.metadata()?)
-        } else {
-            Vec::new()
-        };
+        let mark = if is_own { mark(&file)? } else { Vec::new() };
 
         let mut file = LimitedFile {
             file,
@@ -347,20 +343,15 @@ fn padding(record: &File, least_size: u64) -> io::Result<Vec<u8>> {
 }
 
 /// Returns the first frame of a record: what a checkout or an archive that brings a file cannot choose.
-fn mark(file: &Metadata) -> Vec<u8> {
-    skippable(
-        [
-            FileStamp::from(file).inode,
-            file.created().map_or(0, micros),
-        ]
-        .map(u64::to_le_bytes)
-        .as_flattened(),
-    )
+fn mark(file: &File) -> io::Result<Vec<u8>> {
+    Ok(skippable(
+        identity(file)?.map(u64::to_le_bytes).as_flattened(),
+    ))
 }
 
 /// Whether a runner wrote this very file during its run.
 pub fn is_original(file: &File) -> bool {
-    let Ok(wanted) = file.metadata().map(|file| mark(&file)) else {
+    let Ok(wanted) = mark(file) else {
         return false;
     };
     let mut found = vec![0; wanted.len()];
@@ -377,13 +368,6 @@ fn last_line(file: &File) -> Option<Vec<u8>> {
     let start = end.checked_sub(length as u64)?;
     let mut line = vec![0; length];
     read_exact_at(file, &mut line, start).ok().map(|()| line)
-}
-
-/// Whether a process is still writing this file.
-pub fn is_being_written(file: &File) -> bool {
-    let locked = file.try_lock_shared();
-    let _ = file.unlock();
-    matches!(locked, Err(TryLockError::WouldBlock))
 }
 
 /// A file that may still grow. Until its writer has gone, it has no end: a read fails with `WouldBlock` instead.

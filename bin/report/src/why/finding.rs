@@ -325,7 +325,7 @@ fn ending(report: &TestReport) -> Option<String> {
             .difference
             .as_ref()
             .map(|_| "its output differs from the expected output".into()),
-        (_, Exit::Code(code)) => Some(format!("exit code {code}")),
+        (_, exit @ Exit::Code(_)) => Some(exit.to_string()),
         (_, Exit::Signal(signal)) => Some(format!("signal {signal}")),
     }
 }

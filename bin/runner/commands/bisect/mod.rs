@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Arg, Args, Command, CommandFactory};
-use flotilla_messages::{EventKind, ExitCode, Outcome, Output, StopReason};
+use flotilla_messages::{EventKind, ExitCode, Outcome, Output, StopReason, System};
 use flotilla_os::process::ProcessError;
 use flotilla_os::process::reaper::ReaperError;
 use flotilla_report::Console;
@@ -344,7 +344,8 @@ impl Bisection {
 
     /// Builds the commit that is checked out. Returns what went wrong, if anything did.
     fn build(&mut self) -> Result<Option<String>, BisectError> {
-        let argv = ["sh", "-c", &self.args.build].map(OsString::from);
+        let words = System::HOST.shell_words(&self.args.build);
+        let argv: Vec<OsString> = words.into_iter().map(OsString::from).collect();
         let seconds = self.args.build_timeout;
         let output = self
             .checkout

@@ -1,5 +1,6 @@
 //! V8's names for this machine, and a check of its SIMD support.
 
+use flotilla_messages::System;
 use flotilla_os::machine::cpuinfo;
 
 /// Returns V8's name for this machine's architecture.
@@ -16,7 +17,7 @@ pub fn host_arch() -> &'static str {
 
 /// Returns the name of this machine's system in status files.
 pub fn host_system() -> &'static str {
-    std::env::consts::OS
+    System::HOST.v8_name()
 }
 
 /// Whether this machine lacks the vector instructions that V8 needs (V8 13.8 `local/utils.py`: IsS390SimdSupported,

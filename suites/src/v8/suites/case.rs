@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use base64ct::{Base64, Encoding};
-use flotilla_messages::{Arg, Checks, Expectation, Judge, Outcome, TemplateRules, TestCase};
+use flotilla_messages::{
+    Arg, Checks, Expectation, Judge, Outcome, System, TemplateRules, TestCase,
+};
 
 use super::V8Suite;
 use super::prepare::V8TestData;
@@ -284,7 +286,7 @@ impl V8Test {
             }
             Judging::ExitCode => (Judge::ExitCode, None),
             // The exit code -1 means that the fuzzer rejects its input.
-            Judging::Fuzzer => (Judge::ExitCodes(vec![255]), None),
+            Judging::Fuzzer => (Judge::ExitCodes(vec![System::HOST.exit_code(-1)]), None),
             Judging::FileCheck => {
                 let fails = match dialect.filecheck.exit {
                     FileCheckExit::Any | FileCheckExit::Unknown => None,

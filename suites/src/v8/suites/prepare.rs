@@ -171,7 +171,7 @@ fn embedded(test: &Arg) -> Arg {
     match test {
         Arg::Path(path) => Arg::Embedded {
             before: BEFORE.into(),
-            path: doubled(path),
+            path: path.clone(),
             after: "\"".into(),
         },
         other => Arg::Text(format!("{BEFORE}{}\"", doubled(&other.relative()))),

@@ -3,7 +3,7 @@
 // Its stack leaves out the frames of this file, so that reports point at the test.
 function AssertionError(message) {
   this.message = message;
-  const frames = new Error().stack.split('\n').slice(1).filter(frame => !frame.includes('/mjsunit.js:'));
+  const frames = new Error().stack.split('\n').slice(1).filter(frame => !frame.includes('mjsunit.js:'));
   this.stack = [String(this), ...frames].join('\n');
 }
 AssertionError.prototype.toString = function() {

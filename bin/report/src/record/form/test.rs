@@ -331,7 +331,7 @@ forms! {
         duration_ns: u64,
     } optional {
         /// The process's exit code, unless a signal ended it.
-        exit_code: Option<i32>,
+        exit_code: Option<u32>,
         /// The signal that ended it.
         signal: Option<i32>,
         /// Whether it was killed at its time limit.
@@ -513,7 +513,7 @@ impl From<Output> for ProcessForm {
             baseline,
         } = diagnosis.map(|boxed| *boxed).unwrap_or_default();
         let (exit_code, signal) = match exit {
-            Exit::Code(code) => (Some(code), None),
+            Exit::Code(code) => (Some(code.cast_unsigned()), None),
             Exit::Signal(signal) => (None, Some(signal)),
         };
 
@@ -548,7 +548,9 @@ impl From<ProcessForm> for Output {
         Self {
             exit: form
                 .exit_code
-                .map_or(Exit::Signal(form.signal.unwrap_or(0).max(0)), Exit::Code),
+                .map_or(Exit::Signal(form.signal.unwrap_or(0).max(0)), |code| {
+                    Exit::Code(code.cast_signed())
+                }),
             timed_out: form.timed_out,
             stdout: form.stdout.into(),
             stderr: form.stderr.into(),

@@ -4,4 +4,4 @@ const first = await import('./skip-counter.mjs');
 const second = await import('../modules/skip-counter.mjs');
 assertSame(first, second);
 await assertThrowsAsync(import('./skip-missing.mjs'));
-assertTrue(import.meta.url.endsWith('/dynamic-import.mjs'));
+assertTrue(import.meta.url.endsWith('dynamic-import.mjs'));

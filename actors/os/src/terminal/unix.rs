@@ -1,4 +1,4 @@
-//! The terminal of this process: its size, whose it is, and the keys that are typed there.
+//! The terminal on Linux and macOS.
 //!
 //! A run changes the terminal's modes. The runner restores them when it ends or is paused, and the
 //! reaper does if the runner was killed.
@@ -12,9 +12,10 @@ use std::os::unix::fs::OpenOptionsExt;
 use rustix::fs::OFlags;
 use rustix::process::getpgrp;
 use rustix::termios::{
-    LocalModes, OptionalActions, QueueSelector, tcflush, tcgetattr, tcgetpgrp, tcgetwinsize,
-    tcsetattr,
+    LocalModes, OptionalActions, QueueSelector, tcflush, tcgetattr, tcgetpgrp, tcsetattr,
 };
+
+use super::TypedKeys;
 
 /// Whether standard output is the terminal of this process, and not of others (`setsid`).
 pub fn owns_output() -> bool {
@@ -29,27 +30,6 @@ pub fn owns_input() -> bool {
 /// Returns true if this process is in the terminal's foreground. In the background (`runner &`), somebody types there.
 pub fn in_foreground() -> bool {
     tcgetpgrp(io::stdout()) == Ok(getpgrp())
-}
-
-/// Returns the numbers of columns and rows of the terminal; 80 and 24 if they are not known.
-pub fn size() -> (usize, usize) {
-    let size = tcgetwinsize(io::stdout()).map(|size| (size.ws_col.into(), size.ws_row.into()));
-    size.ok()
-        .filter(|(columns, rows)| *columns > 0 && *rows > 0)
-        .unwrap_or((80, 24))
-}
-
-/// What a run does with the keys that are typed while it is in the foreground. Needs the reaper, which restores the
-/// terminal if this process is killed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum TypedKeys {
-    /// Nothing: the terminal stays as it is.
-    #[default]
-    Left,
-    /// Keys are not echoed, as they would garble a display that is drawn again and again.
-    Hidden,
-    /// Keys are read, and some do something. None reaches the shell.
-    Read,
 }
 
 /// The controlling terminal of this process, and the local modes (such as the echo of typed keys) that a run switches

@@ -22,14 +22,12 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 
 use rustix::io::retry_on_intr;
-use rustix::process::{Pid, WaitId, WaitIdOptions, getpid, getppid, setpgid, waitid};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, getpid, getppid, setpgid, waitid};
 
 use super::end_watch::EndWatch;
-use super::launch::reap;
+use super::preparation::follow_parent;
 use super::resident::Resident;
-
-/// The only argument that makes the built-in shell a fork server; internal.
-pub const FORK_SERVER: &str = "--fork-server";
+use super::spawn::reap;
 
 /// The server's end. The process must have only one thread.
 pub struct ForkServer {
@@ -75,9 +73,7 @@ impl ForkServer {
         let server = getpid();
         let Forked::Parent(raw) = fork()? else {
             // If the server is killed before it has sent this process's id, the worker cannot end this process.
-            let _ = rustix::process::set_parent_process_death_signal(Some(
-                rustix::process::Signal::KILL,
-            ));
+            let _ = follow_parent(Signal::KILL);
             if getppid() != Some(server) {
                 return Err(io::Error::other("the server has ended"));
             }

@@ -1,8 +1,7 @@
-//! Commands for pasting into a shell.
+//! Commands for a POSIX shell.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
-use std::path::Path;
 
 use crate::untrusted::is_harmful;
 
@@ -28,28 +27,6 @@ pub fn word(text: impl AsRef<OsStr>) -> Vec<u8> {
         return quoted;
     }
     with_escapes(bytes)
-}
-
-/// Quotes words, with spaces between them.
-pub fn words(words: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Vec<u8> {
-    words.into_iter().map(word).collect::<Vec<_>>().join(&b' ')
-}
-
-/// Returns a command that runs `argv` in the directory `dir`, whatever the current one is.
-pub fn command_in(
-    dir: &Path,
-    env: &BTreeMap<String, String>,
-    unset: &[String],
-    argv: &[impl AsRef<OsStr>],
-) -> Vec<u8> {
-    [
-        b"(cd ",
-        &*word(dir),
-        b" && ",
-        &command(env, unset, argv),
-        b")",
-    ]
-    .concat()
 }
 
 /// Returns a command that runs `argv` with the variables `env`, and without those in `unset`.
@@ -103,9 +80,13 @@ fn with_escapes(word: &[u8]) -> Vec<u8> {
     quoted
 }
 
+#[cfg(unix)]
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use super::*;
+    use crate::shell_words::{command_in, words};
 
     fn quoted(text: &str) -> String {
         String::from_utf8(word(text)).unwrap()

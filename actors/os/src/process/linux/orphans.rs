@@ -24,9 +24,10 @@ use rustix::process::{
     waitpid,
 };
 
-use super::reaper::ReaperGuard;
-use crate::linux::procfs::{self, pids};
+use super::procfs;
+use crate::linux::procfs::pids;
 use crate::process::marker::{Mark, RunId};
+use crate::process::reaper::ReaperGuard;
 
 /// How long a process may outlive its test without being reported: a pipeline does not end all at once.
 const ENDING: Duration = Duration::from_millis(100);
@@ -99,7 +100,8 @@ impl Orphans {
 
     /// Spares the reaper, which is a child of this process but belongs to no test.
     pub fn spare(&mut self, reaper: &ReaperGuard) {
-        self.spared.push(reaper.pid());
+        self.spared
+            .extend(Pid::from_raw(reaper.pid().cast_signed()));
     }
 
     /// Returns the processes of a lease that go on although its test has ended. Those that end within 100 ms do not

@@ -1,4 +1,4 @@
-//! The standard streams of this process, pipes, and what children inherit.
+//! The standard streams and pipes on Linux and macOS.
 
 use std::fs::{self, File};
 use std::io;
@@ -83,13 +83,6 @@ pub fn take_stdout() -> io::Result<File> {
     let stdout = io::stdout().as_fd().try_clone_to_owned()?;
     rustix::stdio::dup2_stdout(io::stderr())?;
     Ok(stdout.into())
-}
-
-/// Whether a path is the system's name for an open stream, which may lead to any file.
-pub fn names_stream(path: &Path) -> bool {
-    ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"]
-        .iter()
-        .any(|name| path.starts_with(name))
 }
 
 /// Opens a named pipe for writes that never wait; `None` if it has no reader yet.

@@ -13,7 +13,9 @@ use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 
 use super::end_watch::WaitThread;
 use super::worker::patiently;
-use super::{Ended, Launch, Launcher, Limits, ProcessError, StopStage, StopSwitch, Wiring, Worker};
+use crate::process::{
+    Ended, Launch, Launcher, Limits, ProcessError, StopStage, StopSwitch, Wiring, Worker,
+};
 use flotilla_messages::LeaseId;
 
 const LONG: Duration = Duration::from_secs(60);

@@ -17,11 +17,9 @@ use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::{Captured, Exit, Output, Warmth};
 use rustix::process::{Pid, Signal, kill_process_group};
 
-use super::launch::{Launch, Launcher};
-use super::output::{OutputSource, Stream};
-use super::switch::{StopStage, StopSwitch};
-use super::worker::{Limits, Worker};
-use super::worker::{drain, read_ready, wait};
+use super::worker::{Worker, drain, read_ready, wait};
+use crate::process::output::{OutputSource, Stream};
+use crate::process::{Launch, Launcher, Limits, StopStage, StopSwitch};
 
 /// The maximum time for a read or write on its socket.
 const PATIENCE: Duration = Duration::from_secs(10);

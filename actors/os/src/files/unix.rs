@@ -1,7 +1,7 @@
-//! What the systems say in different ways about files: identity, change, ownership, names and room.
+//! Files on Linux and macOS.
 
 use std::ffi::OsString;
-use std::fs::{self, DirBuilder, File, Metadata, OpenOptions, Permissions};
+use std::fs::{self, DirBuilder, File, Metadata, OpenOptions, Permissions, TryLockError};
 use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStringExt;
@@ -9,32 +9,15 @@ use std::os::unix::fs::{
     DirBuilderExt, FileExt, FileTypeExt, MetadataExt, OpenOptionsExt, PermissionsExt,
 };
 use std::path::Path;
+use std::time::UNIX_EPOCH;
 
-use flotilla_messages::file_times;
+use crate::ReadRoot;
+
 use rustix::fs::{AtFlags, CWD, FileType, FlockOperation, Mode, OFlags};
-use rustix::io::{Errno, retry_on_intr};
+use rustix::io::retry_on_intr;
 
+use super::{FileStamp, PRIVATE_MODE, means_no_locks};
 use crate::clock::nanoseconds;
-
-/// The permission bits of a file that only its owner can read.
-const PRIVATE_MODE: u32 = 0o600;
-
-/// The values by which a change of a file is noticed without reading it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct FileStamp {
-    /// The number of the file system on this machine.
-    pub device: u64,
-    /// The number of the file in its file system.
-    pub inode: u64,
-    /// The size in bytes.
-    pub size: u64,
-    /// The last change of the content, in nanoseconds since 1970. Anybody may set it.
-    pub modified: i64,
-    /// The last change of anything, in nanoseconds since 1970. Nobody can set it.
-    pub changed: i64,
-    /// The type and the permission bits.
-    pub mode: u32,
-}
 
 impl From<&Metadata> for FileStamp {
     fn from(file: &Metadata) -> Self {
@@ -53,13 +36,15 @@ impl From<&Metadata> for FileStamp {
 #[derive(Debug)]
 pub struct Directory(OwnedFd);
 
-impl From<File> for Directory {
-    fn from(opened: File) -> Self {
-        Self(opened.into())
-    }
-}
-
 impl Directory {
+    /// Opens a directory by the rules of a root.
+    ///
+    /// # Errors
+    /// As [`ReadRoot::open_any`].
+    pub fn open_in(root: &ReadRoot, path: &Path) -> io::Result<Self> {
+        Ok(Self(root.open_any(path)?.into()))
+    }
+
     /// Opens a directory, following links.
     ///
     /// # Errors
@@ -115,28 +100,38 @@ pub fn open_unfollowed(path: &Path) -> io::Result<File> {
     Ok(retry_on_intr(|| rustix::fs::openat(CWD, path, UNFOLLOWED, Mode::empty()))?.into())
 }
 
-/// The file system that a path is on.
-#[derive(Clone, Copy, Debug)]
-pub struct FileSystem {
-    device: u64,
-    kind: u32,
+/// Opens a path through any links. A pipe without a writer does not block, and a terminal does not become ours.
+pub(crate) fn open_anywhere(path: &Path) -> io::Result<File> {
+    let flags = OFlags::NONBLOCK | OFlags::NOCTTY;
+    File::options()
+        .read(true)
+        .custom_flags(flags.bits().cast_signed())
+        .open(path)
 }
 
-impl FileSystem {
-    /// Returns the file system of a path; `None` if the system does not tell.
-    pub fn at(path: &Path) -> Option<Self> {
-        Some(Self {
-            device: fs::metadata(path).ok()?.dev(),
-            // The types of all file systems fit into 32 bits, whatever the type of the field.
-            kind: rustix::fs::statfs(path).ok()?.f_type as u32,
-        })
-    }
+/// Returns the type of the file system of a path, as `statfs` numbers it.
+pub(super) fn file_system_kind(path: &Path) -> Option<u32> {
+    // The types of all file systems fit into 32 bits, whatever the type of the field.
+    let kind = rustix::fs::statfs(path).ok()?.f_type;
+    #[allow(
+        clippy::unnecessary_cast,
+        reason = "the type of the field differs between systems"
+    )]
+    Some(kind as u32)
+}
 
-    /// Whether any change of a file after `now` will change its stamp: see
-    /// [`file_times::are_reliable`]. False for a file of another file system.
-    pub fn shows_changes(&self, file: &FileStamp, now: i64) -> bool {
-        file.device == self.device && file_times::are_reliable(self.kind, file.changed, now)
-    }
+/// Returns numbers that no copy of a file has, and that nobody can choose.
+///
+/// # Errors
+/// An error of the system.
+pub fn identity(file: &File) -> io::Result<[u64; 2]> {
+    let file = file.metadata()?;
+    // The number of a file that was removed is soon given to another one.
+    let age = file
+        .created()
+        .ok()
+        .and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+    Ok([file.ino(), age.unwrap_or_default().as_micros() as u64])
 }
 
 /// Whether two metadata are those of one file, under whichever names.
@@ -170,11 +165,6 @@ pub fn is_private(file: &Metadata) -> bool {
     matches!(file.mode() & 0o777, PRIVATE_MODE | 0o400) && other_owner(file).is_none()
 }
 
-/// Returns the permissions of a file that only its owner can read.
-pub fn private_permissions() -> Permissions {
-    Permissions::from_mode(PRIVATE_MODE)
-}
-
 /// Returns options by which a new file is one that only its owner can read.
 pub fn private_options() -> OpenOptions {
     let mut options = File::options();
@@ -182,45 +172,29 @@ pub fn private_options() -> OpenOptions {
     options
 }
 
-/// Creates a directory and those above it, as far as they are missing, for this user alone.
+/// Returns a builder of directories with these permission bits.
+pub(crate) fn dir_builder(mode: u32) -> DirBuilder {
+    let mut builder = DirBuilder::new();
+    builder.mode(mode);
+    builder
+}
+
+/// Makes new files get these permission bits.
+pub(crate) fn set_mode(options: &mut cap_std::fs::OpenOptions, mode: u32) {
+    cap_std::fs::OpenOptionsExt::mode(options, mode);
+}
+
+/// Makes a file one that only its owner can read.
 ///
 /// # Errors
 /// An error of the system.
-pub fn create_private_dirs(path: &Path) -> io::Result<()> {
-    DirBuilder::new().recursive(true).mode(0o700).create(path)
+pub fn make_private(file: &File) -> io::Result<()> {
+    file.set_permissions(Permissions::from_mode(PRIVATE_MODE))
 }
 
-/// The directory of the history in a build.
-pub const BUILD_HISTORY_DIR: &str = ".flotilla";
-
-/// Checks one file or directory, which need not exist.
-///
-/// # Errors
-/// The file is a link, or another user's, or it is a [`BUILD_HISTORY_DIR`] with a link above it. Its path had none when it was
-/// chosen, so a test has put the link there.
-pub fn check_not_planted(path: &Path) -> io::Result<()> {
-    if path.ends_with(BUILD_HISTORY_DIR)
-        && let Some(link) = path.ancestors().skip(1).find(|above| above.is_symlink())
-    {
-        return Err(io::Error::other(format!(
-            "{} has become a symbolic link",
-            link.display()
-        )));
-    }
-    let found = match path.symlink_metadata() {
-        // Another runner has just removed its journal.
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        found => found?,
-    };
-    let fault = match other_owner(&found) {
-        _ if found.is_symlink() => "is a symbolic link".to_owned(),
-        Some(uid) => format!("belongs to another user (uid {uid})"),
-        None => return Ok(()),
-    };
-    Err(io::Error::other(format!(
-        "{} {fault}",
-        path.file_name().unwrap_or_default().display()
-    )))
+/// Whether a file is this user's.
+pub(crate) fn is_own(file: &Metadata) -> bool {
+    file.uid() == rustix::process::geteuid().as_raw()
 }
 
 /// Creates a symbolic link to a file.
@@ -229,6 +203,37 @@ pub fn check_not_planted(path: &Path) -> io::Result<()> {
 /// An error of the system.
 pub fn symlink(target: &Path, link: &Path) -> io::Result<()> {
     std::os::unix::fs::symlink(target, link)
+}
+
+/// Creates a symbolic link to a file, below a directory.
+pub(crate) fn link_below(dir: &cap_std::fs::Dir, target: &Path, link: &Path) -> io::Result<()> {
+    dir.symlink_contents(target, link)
+}
+
+/// Whether an attempt to replace or remove a file has failed only because the file is mounted in its place, as containers do.
+pub fn is_held_in_place(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::ResourceBusy
+}
+
+/// Reads from this offset of a file.
+pub(crate) fn read_at(file: &File, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
+    file.read_at(buffer, offset)
+}
+
+/// Frees the first bytes of a file, where the system and the file system have holes.
+pub(crate) fn free_space(file: &File, bytes: u64) {
+    #[cfg(target_os = "linux")]
+    {
+        use rustix::fs::{FallocateFlags, fallocate};
+        let _ = fallocate(
+            file,
+            FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE,
+            0,
+            bytes,
+        );
+    }
+    #[cfg(not(target_os = "linux"))]
+    let _ = (file, bytes);
 }
 
 /// Fills `buffer` from this offset of a file, without changing where the next read begins.
@@ -253,6 +258,21 @@ pub fn open_lock_file(path: &Path) -> io::Result<File> {
     Ok(rustix::fs::open(path, flags, Mode::from_raw_mode(0o666))?.into())
 }
 
+/// Tells readers, until the file is closed, that more may be written to it. Waits for a reader that is just asking.
+///
+/// # Errors
+/// The file cannot be locked.
+pub fn mark_as_being_written(file: &File) -> io::Result<()> {
+    file.lock()
+}
+
+/// Whether a file is [marked](mark_as_being_written) through another descriptor.
+pub fn is_being_written(file: &File) -> bool {
+    let locked = file.try_lock_shared();
+    let _ = file.unlock();
+    matches!(locked, Err(TryLockError::WouldBlock))
+}
+
 /// Whether the file system of a file lacks the locks that SQLite uses. Closing the file afterwards
 /// releases all such locks that this process has on it.
 pub fn lacks_record_locks(file: &File) -> bool {
@@ -260,47 +280,11 @@ pub fn lacks_record_locks(file: &File) -> bool {
     locked.is_err_and(|error| means_no_locks(&error.into()))
 }
 
-/// Whether the error of an attempt to lock a file means that its file system has no locks, as NFS without lockd and
-/// Lustre without `flock`.
-fn means_no_locks(error: &io::Error) -> bool {
-    matches!(
-        Errno::from_io_error(error),
-        Some(Errno::NOLCK | Errno::NOSYS | Errno::OPNOTSUPP)
-    )
-}
-
-/// Puts the error of an attempt to lock a file into words that name the cause.
-pub fn lock_error(error: io::Error) -> io::Error {
-    if !means_no_locks(&error) {
-        return error;
-    }
-    let text =
-        format!("its file system has no file locks ({error}); choose a directory on a local disk");
-    io::Error::new(error.kind(), text)
-}
-
-/// The state of a disk, in bytes.
-#[derive(Clone, Copy, Debug)]
-pub struct DiskSpace {
-    /// What users other than root may still write.
-    pub free: u64,
-    /// What must stay free.
-    pub floor: u64,
-}
-
-impl DiskSpace {
-    /// Measures the disk of this path, on which `keep_free` bytes must stay free, but at most a
-    /// twentieth of it. `None` if the system does not tell.
-    pub fn measure(path: impl AsRef<Path>, keep_free: u64) -> Option<Self> {
-        let disk = rustix::fs::statvfs(path.as_ref()).ok()?;
-        if disk.f_blocks == 0 {
-            return None;
-        }
-        Some(Self {
-            free: disk.f_bavail.saturating_mul(disk.f_frsize),
-            floor: keep_free.min(disk.f_blocks.saturating_mul(disk.f_frsize) / 20),
-        })
-    }
+/// Returns how many bytes users other than root may still write to the disk of a path, and its size.
+pub(super) fn free_and_total_space(path: &Path) -> Option<(u64, u64)> {
+    let disk = rustix::fs::statvfs(path).ok()?;
+    let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize);
+    Some((bytes(disk.f_bavail), bytes(disk.f_blocks)))
 }
 
 /// Whether this user can write nothing more to the file system of a directory.
@@ -310,24 +294,4 @@ pub fn is_disk_full(dir: &Path) -> bool {
             && disk.f_bavail == 0
             && (disk.f_bfree == 0 || !rustix::process::geteuid().is_root())
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_lack_of_locks_is_named_and_other_errors_stay() {
-        for errno in [Errno::NOLCK, Errno::NOSYS] {
-            assert!(
-                lock_error(errno.into())
-                    .to_string()
-                    .starts_with("its file system has no file locks")
-            );
-        }
-        assert_eq!(
-            Errno::from_io_error(&lock_error(Errno::IO.into())),
-            Some(Errno::IO)
-        );
-    }
 }

@@ -4,20 +4,22 @@
 //! process numbers. Where there are no pidfds, each worker has a thread that waits.
 
 use std::io::{self, PipeReader, PipeWriter, Read, Write};
-use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread;
+use std::time::Duration;
 
 use rustix::io::Errno;
-use rustix::process::{Pid, PidfdFlags, WaitId, WaitIdOptions, getpid, pidfd_open, waitid};
+use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 use signal_hook::consts::SIGCHLD;
 
 use crate::interrupts::is_ignored;
+use crate::process::backend;
 
 /// A watch for the end of a leader: a descriptor that becomes readable.
-pub(super) trait EndWatch: Send {
+pub(crate) trait EndWatch: Send {
     /// Begins to watch a child that has not been waited for; one child at a time.
     fn arm(&mut self, child: Pid) -> io::Result<()>;
 
@@ -31,41 +33,10 @@ pub(super) trait EndWatch: Send {
 
 /// Creates the best watch that this system supports.
 pub(super) fn best_watch() -> io::Result<Box<dyn EndWatch>> {
-    if let Some(pidfd) = Pidfd::if_supported() {
-        return Ok(Box::new(pidfd));
+    if let Some(watch) = backend::end_watch() {
+        return Ok(watch);
     }
     Ok(Box::new(WaitThread::start()?))
-}
-
-/// A watch of one child at a time, by its pidfd.
-pub(super) struct Pidfd(Option<OwnedFd>);
-
-impl Pidfd {
-    /// Returns `None` if the kernel, or a sandbox around this process, does not support pidfds.
-    pub(super) fn if_supported() -> Option<Self> {
-        pidfd_open(getpid(), PidfdFlags::empty())
-            .ok()
-            .map(|_| Self(None))
-    }
-}
-
-impl EndWatch for Pidfd {
-    fn arm(&mut self, child: Pid) -> io::Result<()> {
-        self.0 = Some(pidfd_open(child, PidfdFlags::empty())?);
-        Ok(())
-    }
-
-    fn descriptor(&self) -> io::Result<BorrowedFd<'_>> {
-        self.0
-            .as_ref()
-            .map(AsFd::as_fd)
-            .ok_or_else(|| io::Error::other("no child is being watched"))
-    }
-
-    fn disarm(&mut self) -> io::Result<()> {
-        self.0 = None;
-        Ok(())
-    }
 }
 
 /// Makes sure that this process learns how its children end.
@@ -104,7 +75,14 @@ impl WaitThread {
 fn wait_for(awaited: &Receiver<Pid>, mut notify: PipeWriter) {
     while let Ok(child) = awaited.recv() {
         let until_ended = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
-        while matches!(waitid(WaitId::Pid(child), until_ended), Err(Errno::INTR)) {}
+        loop {
+            match waitid(WaitId::Pid(child), until_ended) {
+                Err(Errno::INTR) => {}
+                // macOS also reports a child that is stopped, again and again (Go's issue 19314).
+                Ok(Some(status)) if status.stopped() => thread::sleep(Duration::from_millis(10)),
+                _ => break,
+            }
+        }
         if notify.write_all(&[0]).is_err() {
             return;
         }

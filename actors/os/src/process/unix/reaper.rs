@@ -6,23 +6,25 @@
 //! group and session. A runner may die in the middle of a spawn. The half-made child then holds a copy of the pipe
 //! until it has become the test's program, so the end of the pipe also shows that no more processes will follow.
 //!
+//! Only Linux can search processes in this way. Elsewhere, each worker has a guard that kills its process group.
+//!
 //! The reaper also restores the terminal's modes, if the runner had changed them and was killed.
 
 use std::ffi::OsString;
 use std::io::{self, Read, Write};
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, ExitCode, Stdio};
-use std::thread;
+
 use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::process::{Pid, getpid, setsid};
+use rustix::process::setsid;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2};
 
 use crate::interrupts::survive;
-use crate::linux::procfs;
-use crate::process::marker::{self, Mark, RunId};
-use crate::process::scratch;
+
+use crate::process::marker::{self, RunId};
+use crate::process::{backend, scratch};
 use crate::terminal::{ModeChange, TerminalModes, TypedKeys};
 
 /// Why there is no reaper.
@@ -96,8 +98,8 @@ impl ReaperGuard {
     }
 
     /// Returns the process id of the reaper, a child of the thread that called [`ReaperGuard::spawn`].
-    pub(super) fn pid(&self) -> Pid {
-        Pid::from_child(&self.reaper)
+    pub fn pid(&self) -> u32 {
+        self.reaper.id()
     }
 
     /// Waits until the reaper is in a session of its own, where signals meant for the runner's group do not reach it.
@@ -167,18 +169,6 @@ impl Drop for ReaperGuard {
     }
 }
 
-/// The reaper's name for `ps` and `killall`. It differs from the runner's name: otherwise `killall` would kill both.
-const NAME: &std::ffi::CStr = c"flotilla-reaper";
-/// How long the reaper keeps trying if processes do not die.
-const BOUND: Duration = Duration::from_secs(10);
-/// The pauses before the passes in a row that must find nothing. One pass is not enough: a process in the middle of an
-/// exec has no environment for a moment.
-const CLEAN: [Duration; 3] = [
-    Duration::ZERO,
-    Duration::from_millis(5),
-    Duration::from_millis(20),
-];
-
 /// Runs the reaper process, for the binary's hidden subcommand: waits for the end of standard input, then restores the
 /// terminal, ends all processes of `run` and removes its temporary files. Exit code 0 if nothing is left, 1 if something
 /// did not die, 2 for an invalid id.
@@ -186,7 +176,7 @@ pub fn main(run: &str) -> ExitCode {
     let Some(run) = RunId::parse(run) else {
         return ExitCode::from(2);
     };
-    let _ = rustix::thread::set_name(NAME);
+    backend::name_reaper();
     // This fails only for a group's leader. Job control signals of a shell do not reach that one either, as its group
     // is its own.
     let _ = setsid();
@@ -199,7 +189,7 @@ pub fn main(run: &str) -> ExitCode {
     if let Some(change) = wait_for_end() {
         change.undo(io::stderr());
     }
-    let ended = end_all(&run);
+    let ended = backend::end_all(&run);
     scratch::remove(&scratch::path(&run, None));
     if ended {
         ExitCode::SUCCESS
@@ -212,30 +202,4 @@ pub fn main(run: &str) -> ExitCode {
 fn wait_for_end() -> Option<ModeChange> {
     let lines = io::stdin().lines().map_while(Result::ok);
     lines.last().and_then(|line| ModeChange::parse(&line))
-}
-
-/// Kills every process of the run until no more are found. Returns whether that succeeded.
-fn end_all(run: &RunId) -> bool {
-    let needle = run.needle();
-    let own = getpid();
-    let begun = Instant::now();
-    let marked = |pid| matches!(procfs::mark(pid, &needle), Mark::Of(_));
-    let mut clean = 0;
-    while let Some(pause) = CLEAN.get(clean) {
-        if begun.elapsed() > BOUND {
-            return false;
-        }
-        thread::sleep(*pause);
-        let Ok(processes) = procfs::processes() else {
-            return false;
-        };
-        let found = processes.filter(|&pid| pid != own && marked(pid));
-        let killed = found.map(|pid| procfs::kill(pid, marked)).count();
-        clean = if killed == 0 { clean + 1 } else { 0 };
-        if killed > 0 {
-            // Killed processes need a moment to die.
-            thread::sleep(Duration::from_millis(1));
-        }
-    }
-    true
 }

@@ -1,0 +1,66 @@
+//! Describes the processes of a command that hangs, from `/proc`.
+
+use std::fs;
+use std::path::Path;
+
+use rustix::process::Pid;
+
+use super::procfs;
+use crate::linux::procfs::children;
+use crate::process::{Hang, HungProcess, HungThread};
+
+/// Returns the processes of a command, each before its children.
+pub(crate) fn hung_processes(leader: Pid) -> Vec<HungProcess> {
+    let mut found = Vec::new();
+    add_with_children(leader, 0, &mut found);
+    // A process whose parent has ended is still in the group.
+    let all = procfs::processes().into_iter().flatten();
+    for member in all.filter(|pid| procfs::is_in_group(*pid, leader)) {
+        add_with_children(member, 0, &mut found);
+    }
+    found
+}
+
+fn add_with_children(pid: Pid, depth: usize, found: &mut Vec<HungProcess>) {
+    let number = pid.as_raw_nonzero().get().cast_unsigned();
+    if found.len() >= Hang::MAX_PROCESSES || found.iter().any(|known| known.pid == number) {
+        return;
+    }
+    // A process that has just ended has no directory.
+    let dirs = fs::read_dir(format!("/proc/{pid}/task"))
+        .into_iter()
+        .flatten();
+    let dirs: Vec<_> = dirs.flatten().map(|entry| entry.path()).collect();
+    let threads: Vec<_> = dirs.iter().filter_map(|dir| thread(dir)).collect();
+    let Some(main) = threads.first() else {
+        return;
+    };
+    found.push(HungProcess {
+        pid: number,
+        depth,
+        name: main.name.clone(),
+        threads,
+    });
+    for child in dirs.iter().flat_map(|dir| children(dir)) {
+        add_with_children(child, depth + 1, found);
+    }
+}
+
+/// Reads a thread's directory in /proc; `None` if the thread has ended.
+fn thread(dir: &Path) -> Option<HungThread> {
+    let status = fs::read(dir.join("status")).ok()?;
+    let status = String::from_utf8_lossy(&status);
+    let field = |name| status.lines().find_map(|line| line.strip_prefix(name));
+    // The field reads `S (sleeping)`.
+    let (_, state) = field("State:")?.trim_end_matches(')').split_once('(')?;
+    let waits_in = fs::read_to_string(dir.join("wchan")).unwrap_or_default();
+    let state = match waits_in.as_str() {
+        "" | "0" => state.to_owned(),
+        function => format!("{state} in {function}"),
+    };
+    Some(HungThread {
+        id: field("Pid:")?.trim().parse().ok()?,
+        name: field("Name:")?.trim().to_owned(),
+        state,
+    })
+}

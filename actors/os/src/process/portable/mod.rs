@@ -1,0 +1,85 @@
+//! The control of processes where Linux's means are missing: on macOS and on Windows.
+
+#[cfg(unix)]
+mod unix;
+
+use std::fs::{self, File, TryLockError};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use flotilla_messages::{LeaseId, LeftBehind};
+
+#[cfg(unix)]
+pub(super) use self::unix::*;
+use super::RunId;
+use super::reaper::ReaperGuard;
+use crate::files::open_lock_file;
+
+/// Whether the built-in shell can be a [fork server](super::ForkServer): not where it cannot count its threads.
+pub const HAS_FORK_SERVER: bool = false;
+
+/// The orphans of a run, of which none are known. On Windows, no process can leave its test's job. On macOS, a process
+/// that leaves its test's group cannot be found.
+#[derive(Debug)]
+pub struct Orphans;
+
+#[expect(
+    missing_docs,
+    reason = "these do nothing; the docs for Linux say what they are for"
+)]
+impl Orphans {
+    pub fn adopt(_: &RunId) -> io::Result<Self> {
+        Ok(Self)
+    }
+
+    pub fn spare_unmarked(&mut self) {}
+
+    pub fn spare(&mut self, _: &ReaperGuard) {}
+
+    pub fn left_by(&self, _: LeaseId) -> Vec<LeftBehind> {
+        Vec::new()
+    }
+
+    pub fn reap_ended(&self) {}
+
+    pub fn test_ended(&self, _: LeaseId, _is_over: &dyn Fn(LeaseId) -> bool) {}
+
+    pub fn end_all(&self) -> bool {
+        true
+    }
+}
+
+/// A locked file. It is free again when its process dies.
+pub(super) type NamedLock = File;
+
+/// Takes the lock with this name; `None` if somebody has it.
+pub(super) fn try_lock(name: &str) -> io::Result<Option<NamedLock>> {
+    let file = open_lock_file(&lock_path(name))?;
+    match file.try_lock() {
+        Ok(()) => Ok(Some(file)),
+        Err(TryLockError::WouldBlock) => Ok(None),
+        Err(TryLockError::Error(error)) => Err(error),
+    }
+}
+
+/// Returns how the user can find out who has the lock with this name.
+pub(super) fn lock_hint(name: &str) -> String {
+    format!("it has {} open", lock_path(name).display())
+}
+
+fn lock_path(name: &str) -> PathBuf {
+    std::env::temp_dir().join(format!("flotilla-{name}.lock"))
+}
+
+/// Removes a directory that tests wrote to, also if they took permissions away.
+pub(super) fn remove_tree(dir: &Path) -> io::Result<()> {
+    if fs::remove_dir_all(dir).is_ok() {
+        return Ok(());
+    }
+    #[cfg(unix)]
+    restore_permissions(dir)?;
+    // On Windows, a process that was just killed or a virus scanner may have a file open for a moment.
+    #[cfg(windows)]
+    std::thread::sleep(std::time::Duration::from_millis(200));
+    fs::remove_dir_all(dir)
+}

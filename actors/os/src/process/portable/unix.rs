@@ -1,0 +1,123 @@
+//! What any Unix can do in the place of Linux's means.
+
+use std::fs::{self, Permissions};
+use std::io::{self, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use rustix::process::Pid;
+
+use crate::process::system::end_watch::EndWatch;
+use crate::process::{Hang, HungProcess, HungThread, RunId};
+
+/// Whether the memory use of a process can be read while it runs.
+pub(crate) const HAS_METER: bool = false;
+
+/// Returns `None`: a thread has to wait for each process.
+pub(crate) fn end_watch() -> Option<Box<dyn EndWatch>> {
+    None
+}
+
+/// Kills the process group of a worker if this process is killed.
+///
+/// The guard is a shell that reads the number of each new group from a pipe, and an empty line when the group has
+/// ended. The pipe ends when this process does. macOS cannot create a pipe and hide it from children in one step, so the
+/// guards of a pool are started before its first test.
+pub(crate) struct GroupGuard(Child);
+
+impl GroupGuard {
+    const SCRIPT: &str =
+        r#"while read -r line; do group=$line; done; [ -z "$group" ] || kill -s KILL -- "-$group""#;
+
+    pub(crate) fn start() -> io::Result<Self> {
+        let shell = Command::new("/bin/sh")
+            .args(["-c", Self::SCRIPT, "flotilla-guard"])
+            .env_clear()
+            .current_dir("/")
+            // Signals for the runner's group must not end its guards.
+            .process_group(0)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()?;
+        Ok(Self(shell))
+    }
+
+    /// Tells the guard which group runs now.
+    pub(crate) fn watch(&self, group: Option<Pid>) {
+        let line = group.map_or("\n".into(), |group| format!("{group}\n"));
+        if let Some(mut pipe) = self.0.stdin.as_ref()
+            && let Err(error) = pipe.write_all(line.as_bytes())
+        {
+            log::debug!("the guard of a worker is gone: {error}");
+        }
+    }
+}
+
+impl Drop for GroupGuard {
+    fn drop(&mut self) {
+        // Another process may hold a copy of the pipe, so that the shell would not end by itself.
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// Leaves the name of this process as it is.
+pub(crate) fn name_reaper() {}
+
+/// Returns true: the [guards](GroupGuard) have killed what can be found of a run.
+pub(crate) fn end_all(_: &RunId) -> bool {
+    true
+}
+
+/// Returns the processes in the group of a leader, as `ps` describes them.
+pub(crate) fn hung_processes(leader: Pid) -> Vec<HungProcess> {
+    let columns = [
+        "-A", "-o", "pgid=", "-o", "pid=", "-o", "stat=", "-o", "comm=",
+    ];
+    let listed = Command::new("/bin/ps").args(columns).output();
+    let Ok(listed) = listed.inspect_err(|error| log::debug!("cannot run ps: {error}")) else {
+        return Vec::new();
+    };
+    let group = leader.to_string();
+    let member = |line: &str| {
+        let mut words = line.split_whitespace();
+        words.next().filter(|word| *word == group)?;
+        let pid = words.next()?.parse().ok()?;
+        let state = format!("state {}", words.next()?);
+        let name = words.collect::<Vec<_>>().join(" ");
+        let thread = HungThread {
+            id: pid,
+            name: name.clone(),
+            state,
+        };
+        Some(HungProcess {
+            pid,
+            depth: 0,
+            name,
+            threads: vec![thread],
+        })
+    };
+    let text = String::from_utf8_lossy(&listed.stdout);
+    text.lines()
+        .filter_map(member)
+        .take(Hang::MAX_PROCESSES)
+        .collect()
+}
+
+/// Lets this user enter and change a directory and all directories below it.
+pub(super) fn restore_permissions(dir: &Path) -> io::Result<()> {
+    let mut open = vec![dir.to_owned()];
+    while let Some(dir) = open.pop() {
+        fs::set_permissions(&dir, Permissions::from_mode(0o700))?;
+        for entry in fs::read_dir(dir)? {
+            let entry = entry?;
+            if entry.file_type()?.is_dir() {
+                open.push(entry.path());
+            }
+        }
+    }
+    Ok(())
+}

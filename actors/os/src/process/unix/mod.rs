@@ -1,0 +1,28 @@
+//! Processes on Linux and macOS.
+//!
+//! - A command is started by `posix_spawn`, since a fork costs several times as much once the parent
+//!   is large. std uses it as long as there is no `pre_exec` and the program's path is absolute.
+//! - The command leads its own process group. Standard input is null and both outputs are pipes,
+//!   unless its [`Wiring`](super::Wiring) says otherwise.
+//! - A group is signalled only before its leader is reaped. Until then, the leader's number cannot
+//!   be given to another process.
+
+pub(super) mod end_watch;
+mod forks;
+mod memory;
+pub(super) mod pause;
+pub(super) mod preparation;
+pub mod reaper;
+mod resident;
+mod spawn;
+#[cfg(test)]
+mod tests;
+mod worker;
+
+pub use end_watch::keep_child_status;
+pub use forks::ForkServer;
+pub use pause::PausedProcess;
+pub(super) use pause::ProcessClock;
+pub use resident::Resident;
+pub(super) use spawn::lead_group;
+pub use worker::Worker;

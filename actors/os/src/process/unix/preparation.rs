@@ -1,0 +1,76 @@
+//! The steps of a [preparation](crate::process::preparation) on Linux and macOS.
+
+use std::io;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+
+use rustix::fs::{Mode, RawMode};
+use rustix::io::Errno;
+use rustix::process::{Resource, Rlimit, Signal, ioctl_tiocsctty, setrlimit, setsid, umask};
+use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGXFSZ};
+
+use crate::interrupts::survive;
+use crate::process::preparation::{PrepareError, PrepareStep};
+
+/// Applies a step to this process.
+pub(crate) fn take_step(step: PrepareStep) -> Result<(), PrepareError> {
+    let limit = |resource, soft, hard| {
+        setrlimit(
+            resource,
+            Rlimit {
+                current: Some(soft),
+                maximum: Some(hard),
+            },
+        )
+    };
+    let (what, done) = match step {
+        #[cfg(target_os = "linux")]
+        PrepareStep::OwnNetwork => return Ok(crate::linux::namespaces::isolate_network()?),
+        #[cfg(not(target_os = "linux"))]
+        PrepareStep::OwnNetwork => ("create a network namespace", Err(Errno::NOTSUP)),
+        PrepareStep::Terminal => (
+            "take its terminal",
+            setsid().and_then(|_| ioctl_tiocsctty(io::stdin())),
+        ),
+        PrepareStep::Attendant => (
+            "start a session",
+            setsid().and_then(|_| follow_parent(Signal::TERM)),
+        ),
+        PrepareStep::Supervised => {
+            // The exec turns these handlers into the default actions.
+            survive(&[SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGXFSZ]);
+            ("follow its supervisor", follow_parent(Signal::KILL))
+        }
+        PrepareStep::NoCore => ("forbid core files", limit(Resource::Core, 0, 0)),
+        // The hard limit is that of Node's tools/test.py.
+        PrepareStep::AddressSpace(bytes) => (
+            "limit its address space",
+            limit(Resource::As, bytes, bytes.saturating_add(1)),
+        ),
+        PrepareStep::Umask(mask) => {
+            umask(Mode::from_raw_mode((mask & 0o777) as RawMode));
+            return Ok(());
+        }
+    };
+    done.map_err(|errno| PrepareError::Step {
+        what,
+        source: errno.into(),
+    })
+}
+
+/// Replaces this process by a command. Returns why that has failed.
+pub(crate) fn execute(command: &mut Command) -> io::Error {
+    command.exec()
+}
+
+/// Has this process get a signal when the thread that started it ends.
+#[cfg(target_os = "linux")]
+pub(super) fn follow_parent(signal: Signal) -> Result<(), Errno> {
+    rustix::process::set_parent_process_death_signal(Some(signal))
+}
+
+/// Fails: only Linux signals a process when its parent ends.
+#[cfg(not(target_os = "linux"))]
+pub(super) fn follow_parent(_: Signal) -> Result<(), Errno> {
+    Err(Errno::NOTSUP)
+}

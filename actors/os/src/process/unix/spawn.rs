@@ -1,0 +1,260 @@
+//! Starts a process in a group of its own, with its standard streams connected.
+
+use std::ffi::{CString, OsStr, OsString};
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Write};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
+use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::path::Path;
+use std::process::{Command, ExitStatus, Stdio};
+
+use nix::spawn::{PosixSpawnAttr, PosixSpawnFileActions, PosixSpawnFlags, posix_spawn};
+use nix::sys::signal::SigSet;
+use rustix::fs::{Mode, OFlags};
+use rustix::io::{FdFlags, fcntl_setfd, ioctl_fionbio, retry_on_intr};
+use rustix::process::{Pid, WaitOptions, waitpid};
+use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
+use rustix::termios::{LocalModes, OptionalActions, OutputModes, tcgetattr, tcsetattr};
+
+use super::resident::Resident;
+use crate::process::output::OutputSource;
+use crate::process::{Launch, Launcher, Wiring};
+
+/// Makes a command the leader of a new process group, under this name. With a terminal, it starts a session itself.
+pub(crate) fn lead_group(command: &mut Command, name: &OsStr, wiring: Wiring<'_>) {
+    command.arg0(name);
+    if !matches!(wiring, Wiring::Terminal(_)) {
+        command.process_group(0);
+    }
+}
+
+impl Launcher {
+    /// Returns the first word of a command if it can be started [in place](spawn_in_place). A `Command` hides
+    /// a NUL in its words until std starts it.
+    pub(super) fn name_in_place<'a>(&self, launch: Launch<'a>) -> Option<&'a OsStr> {
+        let in_place = self.entered
+            && !matches!(launch.wiring, Wiring::Terminal(_))
+            && !launch
+                .argv
+                .iter()
+                .any(|word| word.as_encoded_bytes().contains(&0));
+        if !in_place {
+            return None;
+        }
+        launch.argv.first().map(OsString::as_os_str)
+    }
+}
+
+/// How a process comes to be.
+pub(super) enum Starter<'a, 'b> {
+    Spawn(&'a mut Spawner<'b>),
+    /// A fork has the pipes of its server.
+    Fork {
+        server: &'a Resident,
+        args: &'a [OsString],
+    },
+}
+
+impl<'a> Starter<'a, '_> {
+    /// Returns our side of standard output and standard error.
+    pub(super) fn connect(&mut self, null: &File) -> io::Result<[OutputSource; 2]> {
+        match self {
+            Self::Spawn(spawner) => spawner.connect(null),
+            Self::Fork { server, .. } => server.sources(),
+        }
+    }
+
+    pub(super) fn spawn(&mut self, null: &File) -> io::Result<Pid> {
+        match self {
+            Self::Spawn(spawner) => spawner.spawn(null),
+            Self::Fork { server, args } => server.fork(args),
+        }
+    }
+
+    pub(super) fn close_write_ends(&mut self) {
+        if let Self::Spawn(spawner) = self {
+            spawner.close_write_ends();
+        }
+    }
+
+    pub(super) fn server(&self) -> Option<&'a Resident> {
+        match self {
+            Self::Spawn(_) => None,
+            Self::Fork { server, .. } => Some(server),
+        }
+    }
+}
+
+/// A command, with our copies of the ends that it writes to. While these are open its pipes never end, so a silent
+/// process that ends soon causes only one wake-up, by its exit.
+pub(super) struct Spawner<'a> {
+    command: Command,
+    wiring: Wiring<'a>,
+    /// The command's first word, if it is started by [`spawn_in_place`].
+    in_place: Option<&'a OsStr>,
+    /// Only then; otherwise the command has them.
+    write_ends: Option<[OwnedFd; 2]>,
+}
+
+impl<'a> Spawner<'a> {
+    pub(super) fn new(command: Command, wiring: Wiring<'a>, in_place: Option<&'a OsStr>) -> Self {
+        Self {
+            command,
+            wiring,
+            in_place,
+            write_ends: None,
+        }
+    }
+
+    /// Creates what standard output and standard error go to, and returns our side of it.
+    fn connect(&mut self, null: &File) -> io::Result<[OutputSource; 2]> {
+        let [(out, out_end), (err, err_end)] = match self.wiring {
+            Wiring::Pipes => [pipe()?, pipe()?],
+            Wiring::Files(path) => [nameless_file(path)?, nameless_file(path)?],
+            Wiring::Terminal(input) => {
+                let (ours, theirs) = terminal(input)?;
+                self.command
+                    .stdin(theirs.try_clone()?)
+                    .stdout(theirs.try_clone()?)
+                    .stderr(theirs);
+                return Ok([OutputSource::Pipe(ours), OutputSource::Ended]);
+            }
+        };
+        if self.in_place.is_some() {
+            self.write_ends = Some([out_end, err_end]);
+        } else {
+            self.command
+                .stdin(null.try_clone()?)
+                .stdout(out_end)
+                .stderr(err_end);
+        }
+        Ok([out, err])
+    }
+
+    fn spawn(&mut self, null: &File) -> io::Result<Pid> {
+        match self.in_place.zip(self.write_ends.as_ref()) {
+            Some((name, [out, err])) => spawn_in_place(
+                &self.command,
+                name,
+                [null.as_fd(), out.as_fd(), err.as_fd()],
+            ),
+            None => self.command.spawn().map(|child| Pid::from_child(&child)),
+        }
+    }
+
+    fn close_write_ends(&mut self) {
+        self.write_ends = None;
+        self.command
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null());
+    }
+}
+
+fn pipe() -> io::Result<(OutputSource, OwnedFd)> {
+    let (reader, writer) = io::pipe()?;
+    Ok((OutputSource::Pipe(reader.into()), writer.into()))
+}
+
+/// Creates a file at `path` and removes its name.
+fn nameless_file(path: &Path) -> io::Result<(OutputSource, OwnedFd)> {
+    let file = OpenOptions::new()
+        .read(true)
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path)?;
+    fs::remove_file(path)?;
+    Ok((OutputSource::File(file.try_clone()?), file.into()))
+}
+
+/// Opens a pseudo-terminal as Node's `tools/pseudo-tty.py` does, and types `input`. Returns our side and the other.
+fn terminal(input: &[u8]) -> io::Result<(OwnedFd, OwnedFd)> {
+    let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY;
+    // Only Linux can set this flag at once, so that no other thread's process inherits the terminal meanwhile.
+    #[cfg(target_os = "linux")]
+    let flags = flags | OpenptFlags::CLOEXEC;
+    let ours = openpt(flags)?;
+    fcntl_setfd(&ours, FdFlags::CLOEXEC)?;
+    grantpt(&ours)?;
+    unlockpt(&ours)?;
+    let flags = OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC;
+    let theirs = rustix::fs::open(ptsname(&ours, Vec::new())?, flags, Mode::empty())?;
+    let mut modes = tcgetattr(&theirs)?;
+    modes.output_modes -= OutputModes::ONLCR;
+    modes.local_modes -= LocalModes::ECHOCTL;
+    tcsetattr(&theirs, OptionalActions::Now, &modes)?;
+    ioctl_fionbio(&ours, true)?;
+    let mut ours = File::from(ours);
+    ours.write_all(input)
+        .map_err(|error| io::Error::other(format!("cannot type its input: {error}")))?;
+    Ok((ours.into(), theirs))
+}
+
+/// Starts the program of `command` with its arguments and no variables but its own, in the current directory and in a
+/// new process group. `streams` become its descriptors 0, 1 and 2, and must be none of these here.
+///
+/// Before its exec, the child of glibc's `posix_spawn` reads and then sets the action of each signal:
+/// 120 system calls, a seventh of the cost of a short test. If it is told to reset all signals, it
+/// does not read them. std cannot ask for that; nix can, but cannot set the child's directory. So
+/// only a process that works in the tree's root already can use this.
+fn spawn_in_place(
+    command: &Command,
+    arg0: &OsStr,
+    streams: [BorrowedFd<'_>; 3],
+) -> io::Result<Pid> {
+    let args = std::iter::once(arg0)
+        .chain(command.get_args())
+        .map(|arg| CString::new(arg.as_encoded_bytes()));
+    let env = command.get_envs().filter_map(|(name, value)| {
+        Some(CString::new(
+            [name.as_encoded_bytes(), b"=", value?.as_encoded_bytes()].concat(),
+        ))
+    });
+    let args = args.collect::<Result<Vec<_>, _>>()?;
+    let env = env.collect::<Result<Vec<_>, _>>()?;
+    let mut actions = PosixSpawnFileActions::init()?;
+    for (number, stream) in (0..).zip(streams) {
+        actions.add_dup2(stream.as_raw_fd(), number)?;
+    }
+    let mut attributes = PosixSpawnAttr::init()?;
+    attributes.set_sigdefault(&SigSet::all())?;
+    attributes.set_flags(
+        PosixSpawnFlags::POSIX_SPAWN_SETSIGDEF | PosixSpawnFlags::POSIX_SPAWN_SETPGROUP,
+    )?;
+    let child = posix_spawn(command.get_program(), &actions, &attributes, &args, &env)?;
+    Pid::from_raw(child.as_raw()).ok_or_else(|| io::Error::other("the process has no number"))
+}
+
+/// Waits for the end of a child, however it was started.
+pub(super) fn reap(child: Pid) -> io::Result<ExitStatus> {
+    let ended = retry_on_intr(|| waitpid(Some(child), WaitOptions::empty()))?;
+    let (_, status) = ended.ok_or_else(|| io::Error::other("the process has not ended"))?;
+    Ok(ExitStatus::from_raw(status.as_raw()))
+}
+
+#[cfg(test)]
+mod tests {
+
+    use super::*;
+
+    #[test]
+    fn a_process_gets_its_name_its_variables_and_a_group_of_its_own() {
+        let mut command = Command::new("/bin/sh");
+        let script = "read -r _ _ _ _ group _ </proc/$$/stat; echo $0 $A$HOME $((group - $$)); echo no >&2; exit 3";
+        command.args(["-c", script]).env("A", "1");
+        let null = File::open("/dev/null").unwrap();
+        let (out, end) = io::pipe().unwrap();
+        let streams = [null.as_fd(), end.as_fd(), null.as_fd()];
+        let child = spawn_in_place(&command, "sh".as_ref(), streams).unwrap();
+        let missing =
+            spawn_in_place(&Command::new("/nowhere"), "sh".as_ref(), streams).unwrap_err();
+        drop(end);
+        assert_eq!(io::read_to_string(out).unwrap(), "sh 1 0\n");
+        assert_eq!(
+            (reap(child).unwrap().code(), missing.kind()),
+            (Some(3), io::ErrorKind::NotFound)
+        );
+    }
+}

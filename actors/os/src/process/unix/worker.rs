@@ -1,0 +1,674 @@
+//! The loop that supervises one process.
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::io;
+use std::os::fd::BorrowedFd;
+use std::os::unix::process::ExitStatusExt;
+use std::path::Path;
+use std::process::ExitStatus;
+use std::time::{Duration, Instant, SystemTime};
+
+use flotilla_messages::{Exit, LeaseId, Output, PrintedTo};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::Errno;
+use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, waitpid};
+use signal_hook::low_level::signal_name;
+
+use super::end_watch::{EndWatch, best_watch};
+use super::forks::ForkEnd;
+use super::memory::Meter;
+use super::pause::{self, ProcessClock, Suspension};
+use super::resident::Resident;
+use super::spawn::{Spawner, Starter, reap};
+use crate::process::backend::HAS_METER;
+use crate::process::output::{LongReader, OutputSource, PipeRead, Stream};
+use crate::process::worker::{BUFFER, PATIENCE, READ_FILES};
+use crate::process::{
+    Ended, Hang, HangInspector, Launch, Launcher, Limits, Orphans, ProcessError, StopStage,
+    StopSwitch, Wiring,
+};
+
+/// The time from SIGTERM to SIGKILL when a process is stopped.
+const GRACE: Duration = Duration::from_secs(1);
+/// The number of SIGKILL.
+const SIGKILL: i32 = 9;
+
+/// A runner of processes, one at a time, which reuses what it can between them.
+pub struct Worker {
+    /// Taken while a process runs; a new one is created if that run failed.
+    watch: Option<Box<dyn EndWatch>>,
+    /// Whether to measure the memory use of processes.
+    pub(crate) measures: bool,
+    /// Whether others may look at what processes print.
+    pub(crate) is_viewed: bool,
+    null: File,
+    pub(super) buffer: Box<[u8]>,
+    /// Processes that were killed and did not end within `PATIENCE`.
+    lingering: Vec<Pid>,
+}
+
+impl Worker {
+    /// Creates a worker for this system.
+    ///
+    /// # Errors
+    /// `/dev/null` cannot be opened, or no thread or descriptor is left.
+    pub fn new() -> io::Result<Self> {
+        Self::with(best_watch()?)
+    }
+
+    pub(super) fn with(watch: Box<dyn EndWatch>) -> io::Result<Self> {
+        Ok(Self {
+            watch: Some(watch),
+            measures: false,
+            is_viewed: true,
+            null: File::open("/dev/null")?,
+            buffer: vec![0; BUFFER].into_boxed_slice(),
+            lingering: Vec::new(),
+        })
+    }
+
+    /// Runs one command to its end. `long` reads standard output and standard error if they are longer than the cap.
+    ///
+    /// # Errors
+    /// [`ProcessError`] if it cannot be started or followed.
+    pub fn run(
+        &mut self,
+        launcher: &Launcher,
+        launch: Launch<'_>,
+        limits: Limits,
+        long: [LongReader<'_>; 2],
+        switch: &StopSwitch,
+    ) -> Result<Ended, ProcessError> {
+        self.lingering
+            .retain(|child| matches!(waitpid(Some(*child), WaitOptions::NOHANG), Ok(None)));
+        let command = launcher.command(launch)?;
+        let program = Path::new(command.get_program()).to_owned();
+        let mut spawner = Spawner::new(command, launch.wiring, launcher.name_in_place(launch));
+        let mut command = Starter::Spawn(&mut spawner);
+        let unusable = |source| ProcessError::Follow {
+            program: program.clone(),
+            source,
+        };
+        let mut watch = match self.watch.take() {
+            Some(watch) => watch,
+            None => best_watch().map_err(unusable)?,
+        };
+        let result = self.supervise(
+            &mut command,
+            &mut *watch,
+            limits,
+            long,
+            switch,
+            Observers {
+                orphans: launch.orphans,
+                inspector: launch.inspector,
+            },
+        );
+        match result {
+            Ok(Supervised::Ended(ended, None)) => {
+                self.watch = Some(watch);
+                Ok(ended)
+            }
+            Ok(Supervised::Stopped) => {
+                self.watch = Some(watch);
+                Ok(never_started())
+            }
+            Ok(Supervised::Ended(ended, Some(child))) => {
+                log::warn!(
+                    "process {child} of {} does not die: left to itself",
+                    program.display()
+                );
+                self.lingering.push(child);
+                Ok(ended)
+            }
+            Err(SuperviseError::Connect(source)) if !matches!(launch.wiring, Wiring::Pipes) => {
+                Err(ProcessError::Prepare(format!(
+                    "cannot open a file or terminal for its output: {source}"
+                )))
+            }
+            Err(SuperviseError::Connect(source) | SuperviseError::Spawn(source)) => {
+                self.watch = Some(watch);
+                Err(launcher.explain(&program, source))
+            }
+            Err(SuperviseError::Follow(source)) => Err(unusable(source)),
+        }
+    }
+
+    /// Runs the built-in shell with these arguments in a fork of `server`, as [`run`](Self::run) would in a new process.
+    /// Returns `None` if the server has failed; it must not be used again then.
+    pub fn run_forked(
+        &mut self,
+        server: &mut Resident,
+        args: &[OsString],
+        limits: Limits,
+        long: [LongReader<'_>; 2],
+        switch: &StopSwitch,
+        inspector: Option<&dyn HangInspector>,
+    ) -> Option<Ended> {
+        server.tests += 1;
+        let mut starter = Starter::Fork { server, args };
+        match self.supervise(
+            &mut starter,
+            &mut ForkEnd(server),
+            limits,
+            long,
+            switch,
+            Observers {
+                orphans: None,
+                inspector,
+            },
+        ) {
+            Ok(Supervised::Ended(ended, None)) => Some(ended),
+            Ok(Supervised::Stopped) => Some(never_started()),
+            Ok(Supervised::Ended(_, Some(_))) | Err(_) => None,
+        }
+    }
+
+    /// Starts a process and follows it to its end, through the [phases](Phase) of its time limit.
+    fn supervise(
+        &mut self,
+        command: &mut Starter<'_, '_>,
+        watch: &mut dyn EndWatch,
+        limits: Limits,
+        [long_out, long_err]: [LongReader<'_>; 2],
+        switch: &StopSwitch,
+        Observers { orphans, inspector }: Observers<'_>,
+    ) -> Result<Supervised, SuperviseError> {
+        let Some(Spawned {
+            child,
+            out,
+            err,
+            begun,
+            started,
+        }) = self.start(command, switch)?
+        else {
+            return Ok(Supervised::Stopped);
+        };
+        let clock = &switch.clock;
+        let mut leader = Leader {
+            child: Some(child),
+            clock,
+            server: command.server(),
+        };
+        watch.arm(child).map_err(SuperviseError::Follow)?;
+
+        let mut meter = Meter::new(child, begun, self.measures && HAS_METER);
+        let mut suspension = Suspension::new(begun);
+        let live = self.is_viewed.then_some(&switch.output);
+        let mut streams = [
+            Stream::new(out, limits.cap, long_out).live(live, PrintedTo::Stdout),
+            Stream::new(err, limits.cap, long_err).live(live, PrintedTo::Stderr),
+        ];
+        let files = streams[0].is_file().then_some(READ_FILES);
+        let mut phase = Phase::Running {
+            deadline: begun.checked_add(limits.timeout),
+        };
+        let mut timed_out = false;
+        let mut inspected = Duration::ZERO;
+        let mut stopped = false;
+        let mut ended = false;
+        while !ended {
+            // The clock is read before the process is looked at. This thread may be stopped for a
+            // while in between, and a process that ended meanwhile did not time out.
+            let mut now = clock.now();
+
+            // The wait ends when the process ends or prints, when the switch is raised, or when
+            // the next of four timers is due: the phase, the meter, the look for a suspended
+            // process, and the reading of output files.
+            let end = watch.descriptor().map_err(SuperviseError::Follow)?;
+            let is_running = matches!(phase, Phase::Running { .. });
+            let look = is_running.then(|| suspension.rest(now));
+            let timers = [phase.rest(now), meter.rest(now), look, files];
+            let ready = wait(end, switch, &streams, timers.into_iter().flatten().min())
+                .map_err(|errno| SuperviseError::Follow(errno.into()))?;
+            ended = ready.ended;
+
+            if !ended {
+                if matches!(phase, Phase::Killed { until } if now >= until) {
+                    // Not even SIGKILL has ended the process. The caller reaps it later.
+                    break;
+                }
+                let printed = ready.streams.contains(&true);
+                meter.read_if_due(clock.now(), printed, &mut self.buffer);
+                if look == Some(Duration::ZERO)
+                    && let Some((orphans, _)) = orphans
+                {
+                    orphans.reap_ended();
+                }
+                if is_running && suspension.is_found(now, clock) {
+                    // Nothing will resume the process, so waiting for its deadline is in vain.
+                    leader.signal(Signal::KILL);
+                    phase = Phase::Killed {
+                        until: now + PATIENCE,
+                    };
+                }
+                let times_out = matches!(phase, Phase::Running { .. })
+                    && phase.rest(now) == Some(Duration::ZERO);
+                if times_out {
+                    timed_out = true;
+                    meter.read(now, &mut self.buffer);
+                    if let Some(inspector) = inspector {
+                        inspector.inspect(&Hang(child.as_raw_pid().cast_unsigned()));
+                        inspected = clock.now().saturating_duration_since(now);
+                        now += inspected;
+                    }
+                }
+                if let Some((signal, next)) = phase.overdue(now, limits) {
+                    leader.signal(signal);
+                    phase = next;
+                }
+                if times_out && inspector.is_some() {
+                    // A process that the inspector has frozen could not use its grace period.
+                    leader.signal(Signal::CONT);
+                }
+                if ready.switch {
+                    let stage = switch.stage();
+                    stopped |= stage > StopStage::Run;
+                    if let Some((signal, next)) = phase.stopped(clock.now(), stage) {
+                        leader.signal(signal);
+                        phase = next;
+                    }
+                }
+            }
+            read_ready(&mut streams, ready.streams, &mut self.buffer);
+        }
+
+        let duration = clock.now().saturating_duration_since(begun + inspected);
+        if ended
+            && timed_out
+            && leader.server.is_none()
+            && let Phase::Terminating { until } = phase
+        {
+            // The grace period is for the whole group, not the leader alone: a wrapper may end
+            // before the engine below it has printed everything. With our copies of the write ends
+            // closed, the pipes end with the last process of the group.
+            command.close_write_ends();
+            // Files have no such end, but the rest of the group are orphans now, and can be counted.
+            let goes_on = || {
+                files.is_some()
+                    && orphans.is_some_and(|(all, lease)| !all.left_by(lease).is_empty())
+            };
+            stopped |= read_until(until, switch, &mut streams, &mut self.buffer, &goes_on);
+        }
+        // Only a test that ended by itself is to blame for the processes that outlive it.
+        let left_behind = match orphans {
+            Some((orphans, lease)) if ended && !timed_out && !stopped => orphans.left_by(lease),
+            _ => Vec::new(),
+        };
+        // The group is killed before the leader is reaped, while its number is still ours.
+        leader.kill_group();
+        let exit = if ended {
+            drain(
+                watch.descriptor().map_err(SuperviseError::Follow)?,
+                switch,
+                &mut streams,
+                &mut self.buffer,
+            );
+            watch.disarm().map_err(SuperviseError::Follow)?;
+            exit_from_status(leader.reap().map_err(SuperviseError::Follow)?)
+        } else {
+            Exit::Signal(SIGKILL)
+        };
+        let [stdout, stderr] = streams.map(Stream::finish);
+        let memory = meter.seen();
+        let started = Some(started);
+        let output = Output {
+            exit,
+            timed_out,
+            stdout,
+            stderr,
+            duration,
+            memory,
+            left_behind,
+            started,
+            ..Output::default()
+        };
+        Ok(Supervised::Ended(
+            Ended {
+                output,
+                stopped,
+                suspended: suspension.reason(),
+            },
+            leader.take(),
+        ))
+    }
+
+    /// Starts the process with its streams connected; `None` if the run was stopped before that was possible.
+    fn start(
+        &self,
+        command: &mut Starter<'_, '_>,
+        switch: &StopSwitch,
+    ) -> Result<Option<Spawned>, SuperviseError> {
+        let pipes = patiently(switch, || command.connect(&self.null));
+        let Some([out, err]) = pipes.map_err(SuperviseError::Connect)? else {
+            return Ok(None);
+        };
+        let spawned = patiently(switch, || {
+            let started = SystemTime::now();
+            switch
+                .clock
+                .start(|| command.spawn(&self.null))
+                .map(|(child, begun)| (child, begun, started))
+        });
+        let spawned = spawned.map_err(SuperviseError::Spawn)?;
+        Ok(spawned.map(|(child, begun, started)| Spawned {
+            child,
+            out,
+            err,
+            begun,
+            started,
+        }))
+    }
+}
+
+/// Who looks at the processes of a command besides its worker: see [`Launch`].
+#[derive(Clone, Copy)]
+struct Observers<'a> {
+    orphans: Option<(&'a Orphans, LeaseId)>,
+    inspector: Option<&'a dyn HangInspector>,
+}
+
+/// A process that was just started.
+struct Spawned {
+    child: Pid,
+    out: OutputSource,
+    err: OutputSource,
+    /// The time just before its start, by the worker's clock ...
+    begun: Instant,
+    /// ... and by the machine's.
+    started: SystemTime,
+}
+
+/// The result of supervising a process.
+#[expect(
+    clippy::large_enum_variant,
+    reason = "returned once for each process, and nearly always the large variant"
+)]
+enum Supervised {
+    /// With the process, if it survived SIGKILL for longer than `PATIENCE`.
+    Ended(Ended, Option<Pid>),
+    /// The run was stopped before the process could be started.
+    Stopped,
+}
+
+/// The step that failed.
+enum SuperviseError {
+    Connect(io::Error),
+    Spawn(io::Error),
+    Follow(io::Error),
+}
+
+/// The phase of a process, with the time when it ends.
+#[derive(Clone, Copy)]
+enum Phase {
+    Running { deadline: Option<Instant> },
+    Terminating { until: Instant },
+    Killed { until: Instant },
+}
+
+impl Phase {
+    /// Returns the signal to the group and the next phase, once this phase's time has passed.
+    fn overdue(self, now: Instant, Limits { grace, abort, .. }: Limits) -> Option<(Signal, Self)> {
+        let killed = (
+            Signal::KILL,
+            Self::Killed {
+                until: now + PATIENCE,
+            },
+        );
+        match self {
+            Self::Running {
+                deadline: Some(deadline),
+            } if now >= deadline => {
+                let until = grace.and_then(|grace| now.checked_add(grace));
+                let signal = if abort { Signal::ABORT } else { Signal::TERM };
+                Some(until.map_or(killed, |until| (signal, Self::Terminating { until })))
+            }
+            Self::Terminating { until } if now >= until => Some(killed),
+            _ => None,
+        }
+    }
+
+    /// Returns the signal and the next phase when the run is being stopped.
+    fn stopped(self, now: Instant, stage: StopStage) -> Option<(Signal, Self)> {
+        match (stage, self) {
+            (StopStage::Terminate, Self::Running { .. }) => {
+                Some((Signal::TERM, Self::Terminating { until: now + GRACE }))
+            }
+            (StopStage::Kill, Self::Running { .. } | Self::Terminating { .. }) => Some((
+                Signal::KILL,
+                Self::Killed {
+                    until: now + PATIENCE,
+                },
+            )),
+            _ => None,
+        }
+    }
+
+    fn rest(self, now: Instant) -> Option<Duration> {
+        let until = match self {
+            Self::Running { deadline } => deadline?,
+            Self::Terminating { until } | Self::Killed { until } => until,
+        };
+        Some(until.saturating_duration_since(now))
+    }
+}
+
+/// A child that has not been reaped. Even after an error, its group is killed and it is reaped.
+struct Leader<'a> {
+    child: Option<Pid>,
+    clock: &'a ProcessClock,
+    /// The child's parent, if that is a fork server.
+    server: Option<&'a Resident>,
+}
+
+impl Leader<'_> {
+    /// Signals the group, and the leader wherever it is.
+    fn signal(&self, signal: Signal) {
+        if let Some(pid) = self.child {
+            pause::signal(pid, signal);
+        }
+    }
+
+    /// Kills what is left of the group. An error means that nothing is left, or that this process may not kill it.
+    fn kill_group(&self) {
+        if let Some(pid) = self.child {
+            let _ = kill_process_group(pid, Signal::KILL);
+        }
+    }
+
+    /// Takes the child, if it has not been reaped: from now on nothing here signals it.
+    fn take(&mut self) -> Option<Pid> {
+        self.clock.forget();
+        self.child.take()
+    }
+
+    fn reap(&mut self) -> io::Result<ExitStatus> {
+        let child = self
+            .take()
+            .ok_or_else(|| io::Error::other("the process was reaped already"))?;
+        self.server
+            .map_or_else(|| reap(child), Resident::status_of_fork)
+    }
+}
+
+impl Drop for Leader<'_> {
+    fn drop(&mut self) {
+        self.signal(Signal::KILL);
+        if self.child.is_some() {
+            let _ = self.reap();
+        }
+    }
+}
+
+/// Returns the result of a process that was stopped before it started.
+fn never_started() -> Ended {
+    let output = Output {
+        exit: Exit::Signal(SIGKILL),
+        ..Output::default()
+    };
+    Ended {
+        output,
+        stopped: true,
+        suspended: None,
+    }
+}
+
+fn exit_from_status(status: ExitStatus) -> Exit {
+    match (status.code(), status.signal()) {
+        (Some(code), _) => Exit::Code(code),
+        (None, signal) => {
+            let signal = signal.unwrap_or(SIGKILL);
+            // macOS has other numbers for some signals, and results must mean the same everywhere.
+            let named = signal_name(signal).and_then(Exit::from_signal_name);
+            named.unwrap_or(Exit::Signal(signal))
+        }
+    }
+}
+
+/// How long the pipes are read after the leader's end. Only a grandchild that keeps writing makes it take this long.
+const DRAIN: Duration = Duration::from_millis(200);
+/// How long a spawn is retried while the system is short of processes, memory or descriptors.
+const SHORTAGE: Duration = Duration::from_secs(10);
+
+/// Retries `attempt` while the system is short of something that ending processes give back (a test may have used it
+/// all), or while a process still has the program open for writing. Returns `None` if the switch was turned meanwhile.
+pub(super) fn patiently<T>(
+    switch: &StopSwitch,
+    mut attempt: impl FnMut() -> io::Result<T>,
+) -> io::Result<Option<T>> {
+    let begun = Instant::now();
+    let mut pause = Duration::from_millis(1);
+    loop {
+        let error = match attempt() {
+            Ok(done) => return Ok(Some(done)),
+            Err(error) => error,
+        };
+        let passing = matches!(
+            Errno::from_io_error(&error),
+            Some(
+                Errno::AGAIN
+                    | Errno::NOMEM
+                    | Errno::MFILE
+                    | Errno::NFILE
+                    | Errno::TXTBSY
+                    | Errno::INTR
+            )
+        );
+        if !passing || begun.elapsed() >= SHORTAGE {
+            return Err(error);
+        }
+        let mut switch = [PollFd::from_borrowed_fd(switch.descriptor(), PollFlags::IN)];
+        if poll(&mut switch, Some(&timespec(pause))).is_ok_and(|ready| ready > 0) {
+            return Ok(None);
+        }
+        pause = (pause * 2).min(Duration::from_millis(200));
+    }
+}
+
+/// What poll found.
+pub(super) struct Ready {
+    pub ended: bool,
+    pub switch: bool,
+    pub streams: [bool; 2],
+}
+
+/// Waits until there is something to do, at most for `timeout`. If a signal interrupts that, polls without waiting.
+pub(super) fn wait(
+    end: BorrowedFd<'_>,
+    switch: &StopSwitch,
+    streams: &[Stream<'_>; 2],
+    timeout: Option<Duration>,
+) -> Result<Ready, Errno> {
+    let awaited = |descriptor| PollFd::from_borrowed_fd(descriptor, PollFlags::IN);
+    // In place of a stream that has ended, the end of the process is polled twice.
+    let [out, err] = [&streams[0], &streams[1]].map(Stream::pipe);
+    let mut list = [
+        awaited(end),
+        awaited(switch.descriptor()),
+        awaited(out.unwrap_or(end)),
+        awaited(err.unwrap_or(end)),
+    ];
+    let mut timeout = timeout.map(timespec);
+    while let Err(errno) = poll(&mut list, timeout.as_ref()) {
+        if errno != Errno::INTR {
+            return Err(errno);
+        }
+        timeout = Some(Timespec::default());
+    }
+    let [ended, switch, out_ready, err_ready] = list.map(|item| !item.revents().is_empty());
+    Ok(Ready {
+        ended,
+        switch,
+        streams: [out_ready && out.is_some(), err_ready && err.is_some()],
+    })
+}
+
+/// Reads until both pipes end and nothing `goes_on`, or the time has come. Returns whether the run was stopped meanwhile.
+/// Returns at once if the process must be killed.
+pub(super) fn read_until(
+    until: Instant,
+    switch: &StopSwitch,
+    streams: &mut [Stream<'_>; 2],
+    buffer: &mut [u8],
+    goes_on: &dyn Fn() -> bool,
+) -> bool {
+    let mut stopped = false;
+    while streams.iter().any(|stream| stream.pipe().is_some()) || goes_on() {
+        let rest = until
+            .saturating_duration_since(switch.clock.now())
+            .min(READ_FILES);
+        // In place of a stream that has ended, the switch is polled twice.
+        let Ok(ready) = wait(switch.descriptor(), switch, streams, Some(rest)) else {
+            break;
+        };
+        if ready.switch {
+            let stage = switch.stage();
+            stopped |= stage > StopStage::Run;
+            if stage == StopStage::Kill {
+                break;
+            }
+        }
+        read_ready(streams, ready.streams, buffer);
+        if rest.is_zero() {
+            break;
+        }
+    }
+    stopped
+}
+
+/// Reads once from each pipe that is ready, and what files have gained.
+pub(super) fn read_ready(streams: &mut [Stream<'_>; 2], ready: [bool; 2], buffer: &mut [u8]) {
+    for (stream, ready) in streams.iter_mut().zip(ready) {
+        if ready {
+            stream.read(buffer);
+        }
+        stream.read_file(buffer);
+    }
+}
+
+/// Reads what is in the pipes, without waiting for more.
+pub(super) fn drain(
+    end: BorrowedFd<'_>,
+    switch: &StopSwitch,
+    streams: &mut [Stream<'_>; 2],
+    buffer: &mut [u8],
+) {
+    let until = Instant::now() + DRAIN;
+    let Ok(ready) = wait(end, switch, streams, Some(Duration::ZERO)) else {
+        return;
+    };
+    for (stream, readable) in streams.iter_mut().zip(ready.streams) {
+        stream.read_file(buffer);
+        let mut more = readable;
+        while more {
+            more = stream.read(buffer) == PipeRead::Some && Instant::now() < until;
+        }
+    }
+}
+
+fn timespec(duration: Duration) -> Timespec {
+    // The poll of macOS takes milliseconds in 32 bits. Each caller waits again if it wakes too early.
+    const MAX_WAIT: Duration = Duration::from_secs(24 * 60 * 60);
+    Timespec::try_from(duration.min(MAX_WAIT)).unwrap_or_default()
+}

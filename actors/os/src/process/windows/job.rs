@@ -1,0 +1,123 @@
+//! A Job Object: a process and all its descendants, which cannot leave it.
+
+use std::io;
+use std::os::windows::io::{AsHandle, AsRawHandle, FromRawHandle, OwnedHandle};
+use std::os::windows::process::CommandExt;
+use std::process::{Child, Command};
+use std::ptr;
+
+use flotilla_messages::Memory;
+use windows_sys::Win32::Foundation::{HANDLE, NTSTATUS};
+use windows_sys::Win32::System::Diagnostics::Debug::{
+    SEM_FAILCRITICALERRORS, SEM_NOGPFAULTERRORBOX, SEM_NOOPENFILEERRORBOX, SetErrorMode,
+};
+use windows_sys::Win32::System::JobObjects::{
+    AssignProcessToJobObject, CreateJobObjectW, JOB_OBJECT_LIMIT_DIE_ON_UNHANDLED_EXCEPTION,
+    JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE, JOBOBJECT_EXTENDED_LIMIT_INFORMATION,
+    JobObjectExtendedLimitInformation, SetInformationJobObject, TerminateJobObject,
+};
+use windows_sys::Win32::System::ProcessStatus::{K32GetProcessMemoryInfo, PROCESS_MEMORY_COUNTERS};
+use windows_sys::Win32::System::Threading::{
+    CREATE_NEW_PROCESS_GROUP, CREATE_SUSPENDED, INFINITE, WaitForSingleObject,
+};
+
+/// The exit code of a process that was killed, as with V8's runner and `taskkill`.
+pub(super) const KILLED: u32 = 1;
+
+#[link(name = "ntdll")]
+unsafe extern "system" {
+    /// Resumes all threads of a process. The documented way needs the handle of its first thread, which std keeps
+    /// to itself, or else a list of all threads of the system.
+    fn NtResumeProcess(process: HANDLE) -> NTSTATUS;
+}
+
+/// A running command. All its processes end when this is dropped, and when this process ends in any way.
+pub(super) struct Job {
+    handle: OwnedHandle,
+    pub(super) leader: Child,
+}
+
+impl Job {
+    /// Starts a command in a new job.
+    pub(super) fn spawn(command: &mut Command) -> io::Result<Self> {
+        let handle = create_job()?;
+        // The process must be in the job before it can start others. In a group of its own, it does not get the
+        // user's Ctrl-C, which would look like a crash.
+        let mut leader = command
+            .creation_flags(CREATE_SUSPENDED | CREATE_NEW_PROCESS_GROUP)
+            .spawn()?;
+        // SAFETY: Both handles are open.
+        if unsafe { AssignProcessToJobObject(handle.as_raw_handle(), leader.as_raw_handle()) } == 0
+        {
+            let error = io::Error::last_os_error();
+            let _ = leader.kill();
+            return Err(error);
+        }
+        // SAFETY: The handle is open.
+        let status = unsafe { NtResumeProcess(leader.as_raw_handle()) };
+        if status < 0 {
+            return Err(io::Error::other(format!(
+                "it cannot be resumed ({status:#X})"
+            )));
+        }
+        Ok(Self { handle, leader })
+    }
+
+    /// Returns a function that waits for the end of the leader, for another thread.
+    pub(super) fn waiter(&self) -> io::Result<impl FnOnce() + use<>> {
+        let leader = self.leader.as_handle().try_clone_to_owned()?;
+        Ok(move || {
+            // SAFETY: The handle is open.
+            unsafe { WaitForSingleObject(leader.as_raw_handle(), INFINITE) };
+        })
+    }
+
+    /// Kills all processes.
+    pub(super) fn kill(&self) {
+        // SAFETY: The handle is open.
+        if unsafe { TerminateJobObject(self.handle.as_raw_handle(), KILLED) } == 0 {
+            log::debug!("cannot end a job: {}", io::Error::last_os_error());
+        }
+    }
+
+    /// Returns the leader's peak memory use. The system keeps it after the leader's end.
+    pub(super) fn memory(&self) -> Memory {
+        let mut counters = PROCESS_MEMORY_COUNTERS::default();
+        let size = size_of_val(&counters) as u32;
+        // SAFETY: The handle is open, and the call writes at most `size` bytes. If it fails, they stay zero.
+        unsafe { K32GetProcessMemoryInfo(self.leader.as_raw_handle(), &raw mut counters, size) };
+        Memory {
+            max_rss: counters.PeakWorkingSetSize as u64,
+            max_vms: counters.PeakPagefileUsage as u64,
+        }
+    }
+}
+
+/// Keeps a crash or a missing library from opening a dialog, at which a test would hang. Children inherit this.
+pub(super) fn forbid_dialogs() {
+    // SAFETY: The call takes no pointer.
+    unsafe {
+        SetErrorMode(SEM_FAILCRITICALERRORS | SEM_NOGPFAULTERRORBOX | SEM_NOOPENFILEERRORBOX)
+    };
+}
+
+fn create_job() -> io::Result<OwnedHandle> {
+    // SAFETY: Both arguments may be null.
+    let raw = unsafe { CreateJobObjectW(ptr::null(), ptr::null()) };
+    if raw.is_null() {
+        return Err(io::Error::last_os_error());
+    }
+    // SAFETY: The handle is open, and nothing else owns it.
+    let handle = unsafe { OwnedHandle::from_raw_handle(raw) };
+    let mut limits = JOBOBJECT_EXTENDED_LIMIT_INFORMATION::default();
+    // The second flag also holds for a test that allows dialogs again.
+    limits.BasicLimitInformation.LimitFlags =
+        JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE | JOB_OBJECT_LIMIT_DIE_ON_UNHANDLED_EXCEPTION;
+    let size = size_of_val(&limits) as u32;
+    let class = JobObjectExtendedLimitInformation;
+    // SAFETY: The handle is open, and `limits` has the type and the size that this class of information needs.
+    match unsafe { SetInformationJobObject(raw, class, (&raw const limits).cast(), size) } {
+        0 => Err(io::Error::last_os_error()),
+        _ => Ok(handle),
+    }
+}

@@ -1,0 +1,148 @@
+//! Processes on Windows. Each command runs in a [job](job::Job), which makes a reaper needless.
+//!
+//! Windows cannot pause a run, fork, or keep an engine warm. The items for these say so, and their callers
+//! go on without them.
+
+mod job;
+mod worker;
+
+use std::ffi::{OsStr, OsString};
+use std::io::{self, ErrorKind};
+use std::marker::PhantomData;
+use std::path::Path;
+use std::process::Command;
+
+use flotilla_messages::Output;
+
+pub use self::worker::Worker;
+use super::{
+    Ended, Hang, HangInspector, HungProcess, Launch, Launcher, Limits, LongReader, StopSwitch,
+    Wiring,
+};
+
+/// Leaves a command as it is: its [job](job::Job) gives it a group.
+pub(super) fn lead_group(_: &mut Command, _name: &OsStr, _: Wiring<'_>) {}
+
+/// Does nothing: the exit code of a child cannot get lost.
+///
+/// # Errors
+/// None on this system.
+pub fn keep_child_status() -> io::Result<()> {
+    Ok(())
+}
+
+/// The clock of a worker, which is never paused.
+pub(super) struct ProcessClock;
+
+/// A process that goes on, since it cannot be paused.
+pub struct PausedProcess<'a>(PhantomData<&'a ()>);
+
+impl ProcessClock {
+    pub(super) fn new() -> io::Result<Self> {
+        Ok(Self)
+    }
+
+    pub(super) fn pause(&self) -> PausedProcess<'_> {
+        PausedProcess(PhantomData)
+    }
+}
+
+/// A process that serves many tests. There is none.
+pub enum Resident {}
+
+#[expect(missing_docs, reason = "see the docs for Linux")]
+mod absent {
+    use super::*;
+
+    impl Hang {
+        pub fn freeze(&self) -> Vec<HungProcess> {
+            Vec::new()
+        }
+    }
+
+    impl Resident {
+        pub fn reuse(_: Option<Self>, _: &Launcher, _: Launch<'_>, _: u32) -> io::Result<Self> {
+            Err(ErrorKind::Unsupported.into())
+        }
+    }
+
+    impl Worker {
+        pub fn run_warm(
+            &mut self,
+            engine: &mut Resident,
+            _: &Path,
+            _: Limits,
+            _: &StopSwitch,
+        ) -> Option<Output> {
+            match *engine {}
+        }
+
+        pub fn run_forked(
+            &mut self,
+            server: &mut Resident,
+            _: &[OsString],
+            _: Limits,
+            _: [LongReader<'_>; 2],
+            _: &StopSwitch,
+            _: Option<&dyn HangInspector>,
+        ) -> Option<Ended> {
+            match *server {}
+        }
+    }
+}
+
+pub(super) mod preparation {
+    use super::*;
+    use crate::process::preparation::{PrepareError, PrepareStep};
+
+    pub fn take_step(_: PrepareStep) -> Result<(), PrepareError> {
+        Err(PrepareError::System(ErrorKind::Unsupported.into()))
+    }
+
+    pub fn execute(_: &mut Command) -> io::Error {
+        ErrorKind::Unsupported.into()
+    }
+}
+
+/// A reaper that is never started: the system ends the jobs of a process that is killed.
+#[expect(missing_docs, reason = "see the docs for Linux")]
+pub mod reaper {
+    use std::process::ExitCode;
+    use std::time::Duration;
+
+    use super::*;
+    use crate::process::RunId;
+    use crate::terminal::TypedKeys;
+
+    #[derive(Debug, thiserror::Error)]
+    pub enum ReaperError {}
+
+    pub struct ReaperGuard;
+
+    impl ReaperGuard {
+        pub fn spawn(
+            _: &[OsString],
+            _: &RunId,
+            _: Option<&Path>,
+            _: TypedKeys,
+        ) -> Result<Self, ReaperError> {
+            Ok(Self)
+        }
+
+        pub fn wait_ready(&mut self, _: Duration) -> Result<(), ReaperError> {
+            Ok(())
+        }
+
+        pub fn read_keys(&mut self) -> Vec<u8> {
+            Vec::new()
+        }
+
+        pub fn restore_terminal(&mut self) {}
+
+        pub fn dismiss(self) {}
+    }
+
+    pub fn main(_run: &str) -> ExitCode {
+        ExitCode::FAILURE
+    }
+}

@@ -1,0 +1,91 @@
+//! The shell as a [fork server](ForkServer): each test is a fork of a process whose realm is ready.
+
+use std::collections::HashSet;
+use std::hash::BuildHasher;
+use std::io;
+use std::path::PathBuf;
+
+use flotilla_os::process::ForkServer;
+
+use crate::args::{self, Options, ShellCommand, Source};
+use crate::engine::{self, Realm};
+use crate::host::read_source;
+
+/// The maximum number of realms with a harness. Each makes every fork a little slower.
+const MAX_HARNESSES: usize = 6;
+
+/// The maximum number of realms of any kind.
+const MAX_REALMS: usize = 12;
+
+/// Serves a worker until it leaves.
+pub fn serve() -> io::Result<()> {
+    let mut server = ForkServer::new()?;
+    let mut realms = Realms::default();
+    loop {
+        let words = server.request()?;
+        let prepared = match args::parse(words.iter().cloned()) {
+            Ok(ShellCommand::Run(options)) => realms.prepare(options),
+            _ => None,
+        };
+        let Some(parent) = server.fork()? else {
+            let code = prepared.map_or_else(
+                || engine::run(&words),
+                |(realm, groups)| realm.resume(&groups),
+            );
+            ForkServer::end_fork(code);
+        };
+        server = parent;
+    }
+}
+
+/// What a realm is prepared for: options without sources, and the path and text of a harness.
+type RealmKind = (Options, Option<(PathBuf, String)>);
+
+#[derive(Default)]
+struct Realms {
+    /// `None` for a kind that cannot be prepared.
+    prepared: Vec<(RealmKind, Option<Realm>)>,
+    /// The hashes of harnesses.
+    seen: HashSet<u64>,
+}
+
+impl Realms {
+    /// Returns a realm for these options, and the sources that are left to run.
+    fn prepare(&mut self, mut options: Options) -> Option<(&Realm, Vec<Vec<Source>>)> {
+        let mut groups = std::mem::take(&mut options.groups);
+        let harness = match groups.first()?.as_slice() {
+            [Source::Script(path), _, ..] if path.is_file() => {
+                read_source(path).ok().map(|text| (path.clone(), text))
+            }
+            _ => None,
+        };
+        let with_harness = harness.and_then(|harness| self.find((options.clone(), Some(harness))));
+        if with_harness.is_some() {
+            groups[0].remove(0);
+        }
+        let at = with_harness.or_else(|| self.find((options, None)))?;
+        Some((self.prepared[at].1.as_ref()?, groups))
+    }
+
+    /// Returns the index of a realm of this kind, which it makes if that is worthwhile.
+    fn find(&mut self, kind: RealmKind) -> Option<usize> {
+        let known = self.prepared.iter().position(|(other, _)| *other == kind);
+        let at = known.unwrap_or(self.prepared.len());
+        if known.is_none() {
+            // A script that comes first in only one command is a test, not a harness. So the first sight only notes its hash.
+            let is_worthwhile = match &kind.1 {
+                Some(harness) => {
+                    at < MAX_HARNESSES && !self.seen.insert(self.seen.hasher().hash_one(harness))
+                }
+                None => at < MAX_REALMS,
+            };
+            if !is_worthwhile {
+                return None;
+            }
+            // A failure is remembered too, so that it is not tried for every test.
+            let realm = Realm::prepared(kind.0.clone(), kind.1.clone());
+            self.prepared.push((kind, realm));
+        }
+        self.prepared[at].1.is_some().then_some(at)
+    }
+}

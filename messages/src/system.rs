@@ -1,0 +1,149 @@
+//! The operating systems, and the rules that differ between them.
+//!
+//! Each rule is a function of the system, so that its tests run everywhere.
+
+use std::borrow::Cow;
+use std::ffi::OsStr;
+use std::path::Path;
+
+/// An operating system on which tests run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum System {
+    /// Linux.
+    Linux,
+    /// macOS.
+    MacOs,
+    /// Windows.
+    Windows,
+}
+
+impl System {
+    /// The system for which this program was built.
+    pub const HOST: Self = if cfg!(windows) {
+        Self::Windows
+    } else if cfg!(target_os = "macos") {
+        Self::MacOs
+    } else {
+        Self::Linux
+    };
+
+    /// Returns the value of `system` in V8's status files (V8 13.8 `local/utils.py`: GuessOS).
+    pub fn v8_name(self) -> &'static str {
+        match self {
+            Self::Linux => "linux",
+            Self::MacOs => "macos",
+            Self::Windows => "windows",
+        }
+    }
+
+    /// Returns the value of `$system` in Node's status files (Node 18 `tools/utils.py`: GuessOS).
+    pub fn node_name(self) -> &'static str {
+        match self {
+            Self::Windows => "win32",
+            _ => self.v8_name(),
+        }
+    }
+
+    /// Returns the path of a program's file: `d8` is `d8.exe` on Windows.
+    pub fn program(self, path: &Path) -> Cow<'_, Path> {
+        if self == Self::Windows && path.extension().is_none() {
+            return path.with_extension("exe").into();
+        }
+        path.into()
+    }
+
+    /// Returns the command that starts Python 3. On Windows, `python3` only opens the app store.
+    pub fn python(self) -> &'static str {
+        match self {
+            Self::Windows => "python",
+            _ => "python3",
+        }
+    }
+
+    /// Returns the words that run a command line which the user has written.
+    pub fn shell_words(self, line: &str) -> Vec<&str> {
+        match self {
+            Self::Windows => vec![
+                "powershell",
+                "-NoProfile",
+                "-NonInteractive",
+                "-Command",
+                line,
+            ],
+            _ => vec!["sh", "-c", line],
+        }
+    }
+
+    /// Returns the exit code that a process has after `exit(code)`. Unix keeps only the lowest byte.
+    pub fn exit_code(self, code: i32) -> i32 {
+        match self {
+            Self::Windows => code,
+            _ => code & 0xFF,
+        }
+    }
+
+    /// Returns a path of this system with `/` between its components.
+    pub fn with_slashes(self, path: &str) -> Cow<'_, str> {
+        match self {
+            Self::Windows => path.replace('\\', "/").into(),
+            _ => path.into(),
+        }
+    }
+
+    /// Returns a path with this system's separator in the place of each `/`.
+    pub fn with_separators(self, path: &str) -> Cow<'_, str> {
+        match self {
+            Self::Windows => path.replace('/', "\\").into(),
+            _ => path.into(),
+        }
+    }
+
+    /// Whether two names are those of one environment variable. Windows ignores their case.
+    pub fn is_same_variable(self, one: &OsStr, other: &str) -> bool {
+        match self {
+            Self::Windows => one.eq_ignore_ascii_case(other),
+            _ => one == other,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::System::{Linux, MacOs, Windows};
+    use super::*;
+
+    #[test]
+    fn v8_and_node_have_different_names_for_windows() {
+        let names = [Linux, MacOs, Windows].map(|system| (system.v8_name(), system.node_name()));
+        assert_eq!(
+            names,
+            [("linux", "linux"), ("macos", "macos"), ("windows", "win32")]
+        );
+    }
+
+    #[test]
+    fn a_program_gets_an_extension_on_windows_unless_it_has_one() {
+        let program = |system: System, path: &str| system.program(Path::new(path)).into_owned();
+        assert_eq!(
+            program(Windows, "out/x64.release/d8"),
+            Path::new("out/x64.release/d8.exe")
+        );
+        assert_eq!(program(Windows, "engine.cmd"), Path::new("engine.cmd"));
+        assert_eq!(program(MacOs, "out/d8"), Path::new("out/d8"));
+    }
+
+    #[test]
+    fn a_backslash_separates_only_on_windows() {
+        assert_eq!(Windows.with_slashes(r"mjsunit\es6\a"), "mjsunit/es6/a");
+        assert_eq!(Linux.with_slashes(r"a\b"), r"a\b");
+        assert_eq!(Windows.with_separators("test/a.js"), r"test\a.js");
+        assert_eq!(MacOs.with_separators("test/a.js"), "test/a.js");
+    }
+
+    #[test]
+    fn only_windows_keeps_a_whole_exit_code_and_ignores_the_case_of_variables() {
+        assert_eq!([Linux.exit_code(-1), Windows.exit_code(-1)], [255, -1]);
+        assert!(Windows.is_same_variable("Path".as_ref(), "PATH"));
+        assert!(!Linux.is_same_variable("Path".as_ref(), "PATH"));
+    }
+}
