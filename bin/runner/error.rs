@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use flotilla_actors::RunError;
 use flotilla_history::DatabaseError;
-use flotilla_messages::ExitCode;
+use flotilla_messages::{ExitCode, System};
 use flotilla_report::ReportError;
 use flotilla_report::record::RecordError;
 use flotilla_suites::{EngineError, OpenError, OwnRunnerError, ProductsError};
@@ -113,6 +113,8 @@ pub enum AppError {
     NoExecutors(#[source] NoPeers),
     #[error(transparent)]
     Executors(#[from] ExecutorsError),
+    #[error("--sandbox works only on Linux")]
+    NoSandbox,
     #[error("cannot use --sandbox: {0}")]
     Sandbox(#[from] SandboxError),
     #[error(transparent)]
@@ -167,7 +169,7 @@ impl AppError {
         let is_missing_name = |path: &Path| {
             shell.is_some_and(|name| {
                 !name.contains(std::path::is_separator)
-                    && std::path::absolute(name).is_ok_and(|own| own == path)
+                    && std::path::absolute(name).is_ok_and(|own| System::HOST.program(&own) == path)
             }) && !path.exists()
         };
         match self {

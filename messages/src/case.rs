@@ -228,7 +228,9 @@ impl TestCase {
         argv.extend(args.iter().map(|arg| match (arg, compiled) {
             (Arg::Compiled, Some(path)) => path.into(),
             (Arg::Harness, Some(path)) => harness_path(path).into(),
-            (Arg::Path(path), _) if self.relative_paths => native(path).into(),
+            (Arg::Path(path), _) if self.relative_paths => {
+                (*System::of_path(root).with_separators(path)).into()
+            }
             _ => arg.resolve(root),
         }));
         argv
@@ -423,14 +425,14 @@ impl Arg {
     pub fn resolve(&self, root: &Path) -> OsString {
         match self {
             Self::Text(text) => text.into(),
-            Self::Path(path) => root.join(native(path)).into_os_string(),
+            Self::Path(path) => System::join(root, path).into_os_string(),
             Self::Embedded {
                 before,
                 path,
                 after,
             } => {
                 let mut text = OsString::from(before);
-                let path = root.join(native(path));
+                let path = System::join(root, path);
                 match path.to_str() {
                     Some(path) => text.push(&*embedded_path(before, path)),
                     None => text.push(path),
@@ -460,11 +462,6 @@ impl Arg {
             Self::Harness => HARNESS.into(),
         }
     }
-}
-
-/// Returns a path below the root as this system writes it.
-fn native(path: &str) -> PathBuf {
-    System::HOST.with_separators(path).into_owned().into()
 }
 
 /// Returns a path as it is written after `before`. After a double quote it is in a string of JavaScript, so its backslashes

@@ -4,7 +4,7 @@
 
 use std::borrow::Cow;
 use std::ffi::OsStr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// An operating system on which tests run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,6 +27,28 @@ impl System {
         Self::Linux
     };
 
+    /// Returns a system on which an absolute path has this form, and this one if possible. The root in a record may be
+    /// that of another system.
+    pub fn of_path(path: &Path) -> Self {
+        match path.as_os_str().as_encoded_bytes() {
+            [_, b':', b'\\', ..] | [b'\\', b'\\', ..] => Self::Windows,
+            [b'/', ..] if Self::HOST == Self::Windows => Self::Linux,
+            _ => Self::HOST,
+        }
+    }
+
+    /// Returns the path of a file below a directory, as the [system of that directory](Self::of_path) writes it.
+    /// `relative` has slashes.
+    pub fn join(dir: &Path, relative: &str) -> PathBuf {
+        let system = Self::of_path(dir);
+        if system == Self::HOST {
+            return dir.join(&*system.with_separators(relative));
+        }
+        let mut path = dir.as_os_str().to_owned();
+        path.push(&*system.with_separators(&format!("/{relative}")));
+        path.into()
+    }
+
     /// Returns the value of `system` in V8's status files (V8 13.8 `local/utils.py`: GuessOS).
     pub fn v8_name(self) -> &'static str {
         match self {
@@ -48,6 +70,15 @@ impl System {
     pub fn program(self, path: &Path) -> Cow<'_, Path> {
         if self == Self::Windows && path.extension().is_none() {
             return path.with_extension("exe").into();
+        }
+        path.into()
+    }
+
+    /// Returns a path for the same [program](Self::program) on all systems: `d8.exe` is `d8` on Windows.
+    pub fn portable_program(self, path: &Path) -> Cow<'_, Path> {
+        let bare = path.with_extension("");
+        if self.program(&bare) == path {
+            return bare.into();
         }
         path.into()
     }
@@ -98,6 +129,12 @@ impl System {
         }
     }
 
+    /// Whether two paths without links may be those of one file. The usual file systems of Windows and macOS ignore case.
+    pub fn may_be_same_file(self, one: &Path, other: &Path) -> bool {
+        let folded = |path: &Path| path.to_string_lossy().to_lowercase();
+        one == other || self != Self::Linux && folded(one) == folded(other)
+    }
+
     /// Whether two names are those of one environment variable. Windows ignores their case.
     pub fn is_same_variable(self, one: &OsStr, other: &str) -> bool {
         match self {
@@ -130,6 +167,29 @@ mod tests {
         );
         assert_eq!(program(Windows, "engine.cmd"), Path::new("engine.cmd"));
         assert_eq!(program(MacOs, "out/d8"), Path::new("out/d8"));
+    }
+
+    #[test]
+    fn a_program_loses_only_an_extension_that_it_would_get_again() {
+        let portable =
+            |system: System, path: &str| system.portable_program(path.as_ref()).into_owned();
+        assert_eq!(portable(Windows, "out/d8.exe"), Path::new("out/d8"));
+        assert_eq!(portable(Windows, "js-1.2.exe"), Path::new("js-1.2.exe"));
+        assert_eq!(portable(Linux, "out/d8.exe"), Path::new("out/d8.exe"));
+    }
+
+    #[test]
+    fn a_path_is_joined_as_the_system_of_its_directory_does() {
+        let joined = |dir: &str| System::join(dir.as_ref(), "test/a.js").into_os_string();
+        assert_eq!(joined("/v8"), "/v8/test/a.js");
+        assert_eq!(joined(r"C:\v8"), r"C:\v8\test\a.js");
+        assert_eq!(joined(r"\\server\share\v8"), r"\\server\share\v8\test\a.js");
+    }
+
+    #[test]
+    fn only_linux_is_sure_to_tell_files_apart_by_case() {
+        let is_same = |system: System| system.may_be_same_file("É.xml".as_ref(), "é.XML".as_ref());
+        assert_eq!([Linux, MacOs, Windows].map(is_same), [false, true, true]);
     }
 
     #[test]

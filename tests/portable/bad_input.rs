@@ -72,6 +72,23 @@ fn every_spelling_of_the_root_is_the_same_tree() {
     }
 }
 
+#[test]
+fn paths_within_the_value_of_an_option_stay_as_they_are() {
+    let tree = Tree::v8(&[("a", "arguments")]);
+    let path = std::path::Path::new("logs").join("a.log");
+    let flag = format!("--log={}", path.display());
+    tree.run(&["--extra-flags", &flag, "--show-output=all"])
+        .says(0, &[&format!("[{flag}]")]);
+}
+
+#[cfg(not(target_os = "linux"))]
+#[test]
+fn two_reports_cannot_go_to_files_that_differ_only_in_case() {
+    Tree::v8(&[("a", "")])
+        .run(&["--junit=report", "--json-report=REPORT"])
+        .says(2, &["report", "REPORT"]);
+}
+
 /// Their files could not lie side by side on Windows and macOS, so a command lists them.
 #[test]
 fn tests_whose_names_differ_only_in_case_are_two_tests() {
@@ -174,7 +191,7 @@ fn a_report_that_another_program_has_locked_is_an_error_before_any_test_runs() {
     let mut exclusively = File::options();
     exclusively.read(true).share_mode(0);
     let _holder = exclusively.open(tree.path("r.json")).unwrap();
-    tree.run(&["--json-report=r.json"]).says(5, &["r.json"]);
+    tree.run(&["--json-report=r.json"]).says(2, &["r.json"]);
     assert!(!tree.path("ran").exists());
 }
 
@@ -195,4 +212,10 @@ fn assert_record_is_understood(system: &str, shown: &[&str]) {
 fn a_record_from_linux_is_shown_as_it_was_there() {
     let command = "Command: (cd /home/ada/engine && /home/ada/engine/out/d8 --test ";
     assert_record_is_understood("linux", &["signal 11 (SIGSEGV)", command]);
+}
+
+#[test]
+fn a_record_from_windows_is_shown_as_it_was_there() {
+    let command = r"Command: cd -LiteralPath C:\engine; C:\engine\out\d8.exe --test ";
+    assert_record_is_understood("windows", &["exit code 3221225477 [C0000005]", command]);
 }

@@ -151,6 +151,8 @@ fn a_googletest_binary_is_a_suite_with_its_name() {
     tree.stub("build/units");
     tree.run(&[&exe("./build/units")])
         .says(1, &["=== units/Stub.Bad ===", "1 passed, 1 failed"]);
+    tree.run(&["./build/units/Stub.Good"])
+        .says(0, &["1 test: 1 passed"]);
 }
 
 #[test]

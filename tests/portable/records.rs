@@ -76,5 +76,13 @@ fn why_names_the_rule_that_skips_a_test() {
     );
     tree.run(&[]).says(0, &[]);
     let answer = tree.run(&["why", "mjsunit/deep/fails"]).says(0, &[]);
-    has(&answer.stdout, &["SKIPPED", "'deep/*'", "mjsunit.status:2"]);
+    has(
+        &answer.stdout,
+        &[
+            "SKIPPED",
+            "'deep/*'",
+            "mjsunit.status:2",
+            "test/mjsunit/deep/fails.js",
+        ],
+    );
 }

@@ -30,6 +30,28 @@ fn status_files_of_node_know_the_system() {
     assert_eq!(selected(&tree, &[]), [own]);
 }
 
+/// Elsewhere, a helper process takes away the first's core file, and gives the second a terminal.
+#[test]
+fn suites_of_node_that_need_unix_are_run_plainly_or_skipped_on_windows() {
+    let tree = Tree::node(&[("abort/test-a", ""), ("pseudo-tty/b", "")]);
+    let abort = tree.text("test/sequential/testcfg.py");
+    let abort = abort
+        .replace("Simple", "Abort")
+        .replace("sequential", "abort");
+    tree.file("test/abort/testcfg.py", &abort);
+    tree.file(
+        "test/pseudo-tty/testcfg.py",
+        "return TTYTestConfiguration(context, root, 'pseudo-tty')",
+    );
+    tree.file("test/pseudo-tty/b.out", "");
+    let counts = if cfg!(windows) {
+        "1 passed, 1 skipped"
+    } else {
+        "2 passed"
+    };
+    tree.run(&[]).says(0, &[counts]);
+}
+
 #[cfg(not(target_os = "linux"))]
 #[test]
 fn what_only_linux_has_is_refused_in_one_line() {

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use flotilla_messages::{TestCase, TestName, TestReport, shell_words};
+use flotilla_messages::{System, TestCase, TestName, TestReport, shell_words};
 use flotilla_os::ReadRoot;
 use flotilla_suites::Framework;
 
@@ -122,6 +122,11 @@ impl Context {
         }
     }
 
+    /// Returns the system for whose shell commands are written: the one on which the run was.
+    pub fn system(&self) -> System {
+        System::of_path(&self.root)
+    }
+
     /// Returns all that chose the tests. Runs for which it is equal differ in their tests only if the tree does.
     pub fn selection_with_shard(&self) -> String {
         match self.shard {
@@ -149,7 +154,7 @@ impl Context {
         }
         let name = self.typed_name(&case.name);
         let argv = [&self.again[..], &[name.into()]].concat();
-        shell_words::command(&Default::default(), &[], &argv)
+        shell_words::call(self.system(), &argv)
     }
 
     /// Returns the word that selects this test on a command line.

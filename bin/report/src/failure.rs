@@ -4,11 +4,11 @@ use std::borrow::Cow;
 
 use flotilla_messages::confinement::{PEERS_CONFINE, denial};
 use flotilla_messages::outcome::cut_note;
-use flotilla_messages::{Captured, Event, EventKind, Exit, Outcome, TestReport};
+use flotilla_messages::{Captured, Event, EventKind, Exit, Outcome, TestReport, shell_words};
 
 use crate::console::Console;
 use crate::context::{Context, Extent};
-use crate::format::{clause, command_line, seconds};
+use crate::format::{clause, seconds};
 use crate::printable::printable;
 
 /// Returns what is shown of a test that has ended, ready to print: a failure in full, and the output of another test if
@@ -178,7 +178,8 @@ pub fn stacks(report: &TestReport, context: &Context) -> Option<String> {
         "gdb --args".into(),
         context.typed_name(&report.name).into(),
     ];
-    let command = command_line(context.again.iter().cloned().chain(options));
+    let command = shell_words::call(context.system(), &[&context.again, &options[..]].concat());
+    let command = String::from_utf8_lossy(&command);
     Some(format!("{}\nTo look yourself: {command}", stacks.text))
 }
 

@@ -77,7 +77,8 @@ impl Github {
         let mut properties = Vec::new();
         if let Some(SourcePlace { file, line }) = SourcePlace::find(report) {
             let path = self.in_workspace(self.context.root.join(file));
-            properties.push(format!("file={}", property(&path.display().to_string())));
+            let path = path.to_slashed().unwrap_or_else(|| path.to_string_lossy());
+            properties.push(format!("file={}", property(&path)));
             properties.extend(line.map(|line| format!("line={line}")));
         }
         properties.push(format!("title={}", property(&report.name.to_string())));

@@ -5,8 +5,8 @@ use std::num::NonZeroU64;
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command};
+use flotilla_messages::{System, shell_words};
 use flotilla_report::Rerun;
-use flotilla_report::format::command_line;
 
 use super::{Cli, heading};
 use crate::runner::cli::is_run;
@@ -53,7 +53,8 @@ pub fn command(program: OsString, cli: &Command, matches: &ArgMatches) -> Rerun 
             .cloned()
             .chain(option.into_iter().flatten());
         let words = words.chain(again[before..].iter().cloned());
-        command_line(words)
+        let command = shell_words::call(System::HOST, &Vec::from_iter(words));
+        String::from_utf8_lossy(&command).into_owned()
     };
     let command = with_limit(given);
     let unlimited = with_limit(Some(0));

@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use clap::{Command, CommandFactory, Parser};
+use flotilla_messages::System;
 use flotilla_os::files::has_execute_bit;
 use flotilla_suites::{
     Host, SETTINGS_FILE, TreeFeatures, is_google_test, is_test262, suite_of_file,
@@ -234,7 +235,11 @@ impl Project {
 
     /// Returns the text of `runner.toml`.
     fn settings(&self) -> String {
-        let quoted = |path: &Path| Value::from(path.display().to_string());
+        // The file is shared with people on other systems, so paths have slashes and programs no `.exe`.
+        let quoted = |path: &Path| {
+            let path = System::HOST.portable_program(path);
+            Value::from(&*System::HOST.with_slashes(&path.to_string_lossy()))
+        };
         let list =
             |paths: &[PathBuf]| Value::Array(paths.iter().map(|path| quoted(path)).collect());
         let mut text = "# The tests of this project, for Flotilla's `runner`. Each key is an option of `runner --help-all`.\n".to_owned();

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use executors::{CacheMode, RemoteUrl};
 use file::{ConfigFile, RefusedSetting, TreeRights, notable};
-use flotilla_messages::with_bytes_shown;
+use flotilla_messages::{System, with_bytes_shown};
 use flotilla_os::{PathExt, ReadRoot};
 use flotilla_suites::{SETTINGS_FILE, TreeFeatures};
 use serde::Deserialize;
@@ -541,7 +541,7 @@ fn text(option: &'static str, path: PathBuf) -> Result<String, ConfigError> {
 
 /// Finds a bare program name (`--shell qjs`) in PATH, unless a file in `dir` has that name.
 fn in_path(name: &str, dir: &Path) -> Option<PathBuf> {
-    if name.contains(std::path::is_separator) || dir.join(name).exists() {
+    if name.contains(std::path::is_separator) || System::HOST.program(&dir.join(name)).exists() {
         return None;
     }
     which::which(name).ok()

@@ -1,7 +1,7 @@
 //! `--debugger`: runs the one selected test in a debugger.
 
 use flotilla_execution::pool::{DebuggingError, debug};
-use flotilla_messages::{CaseId, Cases, ExitCode, Unrunnable};
+use flotilla_messages::{CaseId, Cases, ExitCode, System, Unrunnable};
 use flotilla_os::ReadRoot;
 use flotilla_os::process::Launcher;
 use flotilla_report::Console;
@@ -66,7 +66,7 @@ impl DebuggerError {
 /// # Errors
 /// [`DebuggerError::Words`], [`DebuggerError::Empty`]
 pub fn words(value: &str) -> Result<Vec<String>, DebuggerError> {
-    match shlex::split(value) {
+    match shlex::split_for(System::HOST, value) {
         Ok(words) if words.is_empty() => Err(DebuggerError::Empty),
         Ok(words) => Ok(words),
         Err(source) => Err(DebuggerError::Words {

@@ -20,7 +20,7 @@ use std::cell::RefCell;
 use std::io;
 use std::sync::Arc;
 
-use flotilla_messages::{CaseId, Cases, Entry, ExitCode, StopReason};
+use flotilla_messages::{CaseId, Cases, Entry, ExitCode, StopReason, System};
 use flotilla_os::interrupts::InterruptWatch;
 use flotilla_os::{PathExt, THREAD_LIMIT, is_about_thread_limit};
 use flotilla_report::record::RecordStore;
@@ -210,6 +210,9 @@ fn purpose(
     root: &TreeRoot,
     unstarted: &Unstarted,
 ) -> Result<Purpose, AppError> {
+    if settings.sandbox && System::HOST != System::Linux {
+        return Err(AppError::NoSandbox);
+    }
     let plain_watch = || InterruptWatch::start(interrupt_exit_code).map_err(AppError::Signals);
     if let Some(value) = &cli.special.debugger {
         if settings.sandbox {

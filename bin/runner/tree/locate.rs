@@ -7,6 +7,7 @@ use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use flotilla_messages::System;
 use flotilla_os::PathExt;
 use flotilla_os::files::{BUILD_HISTORY_DIR, has_execute_bit, other_owner};
 use flotilla_suites::{
@@ -92,10 +93,13 @@ fn checkout_of(word: &OsStr) -> Option<PathBuf> {
 
 /// Splits a word such as `./build/unit_tests/Parser.*` into a GoogleTest binary and what selects these tests in its suite.
 fn in_binary(word: &OsStr) -> Option<(PathBuf, OsString)> {
-    let binary = Path::new(word)
-        .ancestors()
-        .find(|path| is_loose_program(path) && is_google_test(path))?;
-    let tests = Path::new(word).strip_prefix(binary.parent()?).ok()?;
+    let binary = Path::new(word).ancestors().find(|path| {
+        let file = System::HOST.program(path);
+        is_loose_program(&file) && is_google_test(&file)
+    })?;
+    let suite = System::HOST.portable_program(binary.file_name()?.as_ref());
+    let within = Path::new(word).strip_prefix(binary).ok()?;
+    let tests = PathBuf::from_iter(suite.iter().chain(within));
     Some((binary.to_owned(), tests.into()))
 }
 

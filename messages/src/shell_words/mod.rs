@@ -22,29 +22,39 @@ pub fn words(words: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Vec<u8> {
     words.into_iter().map(word).collect::<Vec<_>>().join(&b' ')
 }
 
-/// Returns a command that runs `argv` with the variables `env`, and without those in `unset`.
+/// Returns a command for the shell of `system` that runs `argv` with the variables `env`, and without those in `unset`.
 pub fn command(
+    system: System,
     env: &BTreeMap<String, String>,
     unset: &[String],
     argv: &[impl AsRef<OsStr>],
 ) -> Vec<u8> {
-    match System::HOST {
+    match system {
         System::Windows => powershell::command(env, unset, argv).into_bytes(),
         _ => posix::command(env, unset, argv),
     }
 }
 
-/// Returns a [`command`] that runs in the directory `dir`, whatever the current one is.
+/// Returns a [`command`] that changes no variable. Unlike [`words`], it also works if the program needs quotes.
+pub fn call(system: System, argv: &[impl AsRef<OsStr>]) -> Vec<u8> {
+    command(system, &BTreeMap::new(), &[], argv)
+}
+
+/// Returns a [`command`] that runs in the directory `dir`, whatever the current one is. It is for the system that has
+/// this directory.
 pub fn command_in(
     dir: &Path,
     env: &BTreeMap<String, String>,
     unset: &[String],
     argv: &[impl AsRef<OsStr>],
 ) -> Vec<u8> {
-    let dir = word(dir);
-    let command = command(env, unset, argv);
-    match System::HOST {
-        System::Windows => [b"cd -LiteralPath ", &*dir, b"; ", &command].concat(),
-        _ => [b"(cd ", &*dir, b" && ", &command, b")"].concat(),
+    let system = System::of_path(dir);
+    let command = command(system, env, unset, argv);
+    match system {
+        System::Windows => {
+            let dir = powershell::word(dir);
+            [b"cd -LiteralPath ", dir.as_bytes(), b"; ", &command].concat()
+        }
+        _ => [b"(cd ", &*posix::word(dir), b" && ", &command, b")"].concat(),
     }
 }

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use flotilla_messages::System;
 use flotilla_os::ReadRoot;
 use flotilla_os::files::has_execute_bit;
 
@@ -39,16 +40,18 @@ pub fn is_google_test(path: &Path) -> bool {
 /// A GoogleTest binary that is a suite.
 #[derive(Debug, PartialEq)]
 pub struct BinarySuite {
-    /// The name of its file, which is also that of the suite.
+    /// The name of the suite: that of the file, without `.exe`.
     pub name: String,
     /// The binary's absolute path.
     pub path: PathBuf,
 }
 
 impl BinarySuite {
-    /// Creates the suite of the binary at an absolute path.
-    pub fn new(path: PathBuf) -> Self {
-        let name = path
+    /// Creates the suite of the binary at an absolute path. On Windows, `.exe` may be left out.
+    pub fn new(path: &Path) -> Self {
+        let path = System::HOST.program(path).into_owned();
+        let name = System::HOST
+            .portable_program(&path)
             .file_name()
             .unwrap_or_default()
             .to_string_lossy()

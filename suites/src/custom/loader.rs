@@ -41,7 +41,7 @@ impl CustomLoader {
     pub fn new(run: Arc<RunFacts>) -> Result<Self, OpenError> {
         let mut binaries: Vec<BinarySuite> = Vec::new();
         for path in &run.options.gtest {
-            let binary = BinarySuite::new(normalize(&run.root().join(path)));
+            let binary = BinarySuite::new(&normalize(&run.root().join(path)));
             if binaries.contains(&binary) {
                 continue;
             }

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::path::Path;
 
+use flotilla_messages::System;
 use flotilla_os::ReadRoot;
 use serde::Serialize;
 
@@ -30,7 +31,7 @@ impl Cause {
     /// Places the cause on this line of a file.
     pub(crate) fn at(self, file: &Path, line: usize) -> Self {
         Self {
-            file: Some(file.display().to_string()),
+            file: Some(System::HOST.with_slashes(&file.to_string_lossy()).into()),
             line: Some(line),
             ..self
         }

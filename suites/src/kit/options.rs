@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use flotilla_messages::{ListCommand, ListOutput, ListRunner};
+use flotilla_messages::{ListCommand, ListOutput, ListRunner, System};
 use flotilla_os::ReadRoot;
 
 use super::error::{ListError, OpenError};
@@ -310,7 +310,7 @@ pub enum Shell {
 /// # Errors
 /// An open quote.
 pub fn split_option(option: &'static str, value: &str) -> Result<Vec<String>, OpenError> {
-    shlex::split(value).map_err(|e| OpenError::Option {
+    shlex::split_for(System::HOST, value).map_err(|e| OpenError::Option {
         option,
         value: value.into(),
         reason: e.to_string(),

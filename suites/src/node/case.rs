@@ -69,13 +69,7 @@ impl NodePrepared {
             .skip_tests
             .iter()
             .find(|part| path.to_string_lossy().contains(*part));
-        let lacks_terminal =
-            System::HOST == System::Windows && suite.config.class == SuiteClass::Terminal;
         let skipped = match by_option {
-            // Node 18 `test/pseudo-tty/testcfg.py` lists no tests there.
-            None if lacks_terminal => {
-                Some(("Windows has no pseudo-terminals for tests".into(), true))
-            }
             Some(part) => Some((format!("--skip-tests={part}"), false)),
             None => runtime
                 .lack(&suite.name, &directives.flags, &source)
@@ -202,6 +196,7 @@ impl NodePrepared {
             Some(asked) if may_ask => Some(asked),
             _ => (class == SuiteClass::WasmAllocation).then_some(5 << 30),
         };
+        let has_core_files = System::HOST != System::Windows;
         let input = || {
             Some(self.beside("in"))
                 .filter(|(path, _)| path.exists())
@@ -219,7 +214,7 @@ impl NodePrepared {
                 Streams::Files
             },
             address_space,
-            no_core: class == SuiteClass::Abort || address_space.is_some(),
+            no_core: has_core_files && (class == SuiteClass::Abort || address_space.is_some()),
             umask: Some(0o022),
             abort_on_timeout: suite.checkout.run.options.node.abort_on_timeout,
             needs_network: suite.needs_network(),

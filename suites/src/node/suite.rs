@@ -4,7 +4,7 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use flotilla_messages::Program;
+use flotilla_messages::{Program, System};
 use flotilla_os::files::DiskSpace;
 
 use super::case::NodePrepared;
@@ -171,6 +171,13 @@ impl SuiteKind for Arc<NodeSuite> {
 
     fn keeps_lang(&self) -> bool {
         true
+    }
+
+    /// Node 18 `test/pseudo-tty/testcfg.py` lists no tests on Windows.
+    fn skipped_on_build(&self) -> Option<&'static str> {
+        let lacks_terminal =
+            System::HOST == System::Windows && self.config.class == SuiteClass::Terminal;
+        lacks_terminal.then_some("Windows has no pseudo-terminals for tests")
     }
 
     fn sources_choose(&self) -> bool {

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use flotilla_messages::{Expectation, Skip, TestCase};
+use flotilla_messages::{Arg, Expectation, Skip, TestCase};
 use serde::Serialize;
 
 use super::instance::Instance;
@@ -176,7 +176,7 @@ impl Explained<'_> {
 
     fn source(&self) -> Option<String> {
         match self.0.source() {
-            Source::File(path) => Some(self.0.tree.run.relative(&path).display().to_string()),
+            Source::File(path) => Some(Arg::below(self.0.tree.run.root(), &path).relative()),
             Source::Text(_) => None,
         }
     }

@@ -1,5 +1,7 @@
 //! Splitting text into words as a POSIX shell does: Python's `shlex.split`.
 
+use flotilla_messages::System;
+
 /// The reason why a text cannot be split.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SplitError {
@@ -18,8 +20,18 @@ pub enum SplitError {
 /// rows of the table in the tests below. Altering its input so that it passes them would mean splitting the text first.
 ///
 /// # Errors
-/// An a quotation mark is not closed, or a backslash at the end.
+/// A quotation mark is not closed, or a backslash is at the end.
 pub fn split(text: &str) -> Result<Vec<String>, SplitError> {
+    split_for(System::Linux, text)
+}
+
+/// Splits the value of an option as [`split`] does, except on Windows. There a backslash is an ordinary character, since
+/// the value may have paths such as `C:\tools\cdb.exe`.
+///
+/// # Errors
+/// As for [`split`].
+pub fn split_for(system: System, text: &str) -> Result<Vec<String>, SplitError> {
+    let has_escapes = system != System::Windows;
     let mut words = Vec::new();
     // `None` between words: an empty pair of quotes is a word, while no characters at all are not.
     let mut word: Option<String> = None;
@@ -27,7 +39,7 @@ pub fn split(text: &str) -> Result<Vec<String>, SplitError> {
     while let Some(c) = chars.next() {
         match c {
             ' ' | '\t' | '\r' | '\n' => words.extend(word.take()),
-            '\\' => {
+            '\\' if has_escapes => {
                 let next = chars.next().ok_or(SplitError::OpenEscape)?;
                 word.get_or_insert_default().push(next);
             }
@@ -46,7 +58,7 @@ pub fn split(text: &str) -> Result<Vec<String>, SplitError> {
                     match chars.next().ok_or(SplitError::OpenQuote)? {
                         '"' => break,
                         // Within double quotes, a backslash is special only before `"` and itself.
-                        '\\' => match chars.next().ok_or(SplitError::OpenEscape)? {
+                        '\\' if has_escapes => match chars.next().ok_or(SplitError::OpenEscape)? {
                             c @ ('"' | '\\') => word.push(c),
                             c => word.extend(['\\', c]),
                         },
@@ -89,6 +101,12 @@ mod tests {
         ] {
             assert_eq!(split(text).unwrap(), words, "{text}");
         }
+    }
+
+    #[test]
+    fn paths_keep_their_backslashes_on_windows() {
+        let words = split_for(System::Windows, r#"C:\a\b.exe "\\host\c d\" e\"#).unwrap();
+        assert_eq!(words, [r"C:\a\b.exe", r"\\host\c d\", r"e\"]);
     }
 
     #[test]

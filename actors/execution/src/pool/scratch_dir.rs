@@ -10,7 +10,7 @@ use std::io::{self, Seek as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::recipe::{Assembled, harness_path};
-use flotilla_messages::{Recipe, RecipeError};
+use flotilla_messages::{Recipe, RecipeError, System};
 use flotilla_os::ReadRoot;
 use flotilla_os::files::{is_same_file, symlink};
 use flotilla_os::process::scratch;
@@ -198,7 +198,10 @@ impl ReusedFile {
                 let _ = fs::remove_file(path);
                 let mut file = OpenOptions::new().write(true).create_new(true).open(path)?;
                 file.write_all(bytes)?;
-                self.0 = Some((file, length));
+                // On Windows, some programs cannot read a file that is open for writing.
+                if System::HOST != System::Windows {
+                    self.0 = Some((file, length));
+                }
             }
         }
         Ok(())
@@ -210,8 +213,8 @@ impl ReusedFile {
 /// # Errors
 /// As [`ReadRoot::read`].
 pub fn read_tree_file(root: &ReadRoot, path: &Path) -> io::Result<Vec<u8>> {
-    // The empty test of a trial.
-    if path == Path::new("/dev/null") {
+    // The empty test of a trial. On Windows, its path has the drive of the root.
+    if path == root.join("/dev/null") {
         return Ok(Vec::new());
     }
     root.read(path)

@@ -215,6 +215,22 @@ pub fn is_held_in_place(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::ResourceBusy
 }
 
+/// Removes a file, so that its name is free at once.
+///
+/// # Errors
+/// An error of the system.
+pub fn free_name(path: &Path) -> io::Result<()> {
+    std::fs::remove_file(path)
+}
+
+/// Does nothing: no program can keep others from replacing a file.
+///
+/// # Errors
+/// None on this system.
+pub fn check_not_locked(_: &Path) -> io::Result<()> {
+    Ok(())
+}
+
 /// Reads from this offset of a file.
 pub(crate) fn read_at(file: &File, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
     file.read_at(buffer, offset)

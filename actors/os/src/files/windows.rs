@@ -192,6 +192,30 @@ pub fn is_held_in_place(error: &io::Error) -> bool {
     matches!(code, Some(ERROR_ACCESS_DENIED | ERROR_SHARING_VIOLATION))
 }
 
+/// Removes a file, so that its name is free at once. Some file systems keep the name of a deleted file until the last
+/// program has closed it, so the file gets another name first.
+///
+/// # Errors
+/// An error of the system.
+pub fn free_name(path: &Path) -> io::Result<()> {
+    let aside = path.with_file_name(format!(".{:016x}.removed", fastrand::u64(..)));
+    fs::rename(path, &aside)?;
+    fs::remove_file(aside)
+}
+
+/// Checks that no program has opened a file in a way that keeps others from writing it.
+///
+/// # Errors
+/// A program has done so.
+pub fn check_not_locked(path: &Path) -> io::Result<()> {
+    match File::options().write(true).open(path) {
+        Err(error) if error.raw_os_error() == Some(ERROR_SHARING_VIOLATION.cast_signed()) => {
+            Err(error)
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Reads from this offset of a file. The next read of this handle begins after these bytes.
 pub(crate) fn read_at(file: &File, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
     file.seek_read(buffer, offset)

@@ -521,7 +521,12 @@ fn command(case: &TestCase, context: &Context) -> String {
     let line = match case.recipe {
         // The test's file is not kept.
         Some(_) => context.command(case),
-        None => shell_words::command(&case.env, &case.unset_env, &case.relative_argv()),
+        None => shell_words::command(
+            context.system(),
+            &case.env,
+            &case.unset_env,
+            &case.relative_argv(),
+        ),
     };
     String::from_utf8_lossy(&line).into_owned()
 }

@@ -22,9 +22,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use flotilla_messages::RunEnd;
+use flotilla_messages::{RunEnd, System};
 use flotilla_os::files::{
-    is_device, is_held_in_place, is_pipe, make_private, mark_as_being_written, private_options,
+    check_not_locked, free_name, is_device, is_held_in_place, is_pipe, make_private,
+    mark_as_being_written, private_options,
 };
 use flotilla_os::stdio::{
     names_stream, open_pipe_if_read, standard_stream, wait_for_room, write_to_pipe,
@@ -223,7 +224,10 @@ impl ReportFiles {
         }
         refuse_links(&self.root, path).map_err(|source| ReportError::new(path, source))?;
         let new = followed(path);
-        if let Some((first, _)) = self.taken.iter().find(|(_, taken)| *taken == new) {
+        let mut taken = self.taken.iter();
+        if let Some((first, _)) =
+            taken.find(|(_, taken)| System::HOST.may_be_same_file(taken, &new))
+        {
             return Err(ReportError::Shared {
                 first: first.clone(),
                 second: path.to_owned(),
@@ -482,7 +486,7 @@ impl ReportFile {
     /// Removes what the file has now. One that cannot be removed, because it is mounted there or open, is emptied.
     pub fn discard_old(&self) {
         if let Target::Replaced(path) = &self.target
-            && fs::remove_file(path).is_err_and(|error| is_held_in_place(&error))
+            && free_name(path).is_err_and(|error| is_held_in_place(&error))
         {
             // If this fails, so does writing the report, which says why.
             let _ = fs::write(path, "");
@@ -524,6 +528,7 @@ impl Target {
                 let path = followed(path);
                 let (dir, name) = directory_and_name(&path)?;
                 dir.draft_with(name, Access::Usual)?;
+                check_not_locked(&path)?;
                 Ok(Self::Replaced(path))
             }
         }

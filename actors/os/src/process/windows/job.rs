@@ -3,26 +3,35 @@
 use std::io;
 use std::os::windows::io::{AsHandle, AsRawHandle, FromRawHandle, OwnedHandle};
 use std::os::windows::process::CommandExt;
+use std::path::PathBuf;
 use std::process::{Child, Command};
 use std::ptr;
+use std::time::{Duration, Instant};
 
-use flotilla_messages::Memory;
-use windows_sys::Win32::Foundation::{HANDLE, NTSTATUS};
+use flotilla_messages::outcome::MAX_LEFT_BEHIND;
+use flotilla_messages::{LeftBehind, Memory};
+use windows_sys::Win32::Foundation::{HANDLE, NTSTATUS, WAIT_TIMEOUT};
 use windows_sys::Win32::System::Diagnostics::Debug::{
     SEM_FAILCRITICALERRORS, SEM_NOGPFAULTERRORBOX, SEM_NOOPENFILEERRORBOX, SetErrorMode,
 };
 use windows_sys::Win32::System::JobObjects::{
     AssignProcessToJobObject, CreateJobObjectW, JOB_OBJECT_LIMIT_DIE_ON_UNHANDLED_EXCEPTION,
     JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE, JOBOBJECT_EXTENDED_LIMIT_INFORMATION,
-    JobObjectExtendedLimitInformation, SetInformationJobObject, TerminateJobObject,
+    JobObjectBasicProcessIdList, JobObjectExtendedLimitInformation, QueryInformationJobObject,
+    SetInformationJobObject, TerminateJobObject,
 };
 use windows_sys::Win32::System::ProcessStatus::{K32GetProcessMemoryInfo, PROCESS_MEMORY_COUNTERS};
 use windows_sys::Win32::System::Threading::{
-    CREATE_NEW_PROCESS_GROUP, CREATE_SUSPENDED, INFINITE, WaitForSingleObject,
+    CREATE_NEW_PROCESS_GROUP, CREATE_SUSPENDED, INFINITE, OpenProcess,
+    PROCESS_QUERY_LIMITED_INFORMATION, PROCESS_SYNCHRONIZE, QueryFullProcessImageNameW,
+    WaitForSingleObject,
 };
 
 /// The exit code of a process that was killed, as with V8's runner and `taskkill`.
 pub(super) const KILLED: u32 = 1;
+
+/// How long a process may outlive its test without being reported: a pipeline does not end all at once.
+const ENDING: Duration = Duration::from_millis(100);
 
 #[link(name = "ntdll")]
 unsafe extern "system" {
@@ -72,6 +81,37 @@ impl Job {
         })
     }
 
+    /// Returns the processes that go on although the leader has ended. Those that end within [`ENDING`] do not count.
+    pub(super) fn left_behind(&self) -> Vec<LeftBehind> {
+        let until = Instant::now() + ENDING;
+        let members = self.members().into_iter();
+        members.filter_map(|pid| going_on(pid, until)).collect()
+    }
+
+    /// Returns the ids of the first processes.
+    fn members(&self) -> Vec<u32> {
+        /// `JOBOBJECT_BASIC_PROCESS_ID_LIST`, with room for more than one id.
+        #[derive(Default)]
+        #[repr(C)]
+        struct List {
+            assigned: u32,
+            listed: u32,
+            ids: [usize; MAX_LEFT_BEHIND],
+        }
+
+        let mut list = List::default();
+        let size = size_of_val(&list) as u32;
+        let job = self.handle.as_raw_handle();
+        let class = JobObjectBasicProcessIdList;
+        // SAFETY: The handle is open, and the call writes at most `size` bytes. If there are more processes, it fails
+        // but fills the list.
+        unsafe {
+            QueryInformationJobObject(job, class, (&raw mut list).cast(), size, ptr::null_mut())
+        };
+        let ids = list.ids.iter().take(list.listed as usize);
+        ids.map(|id| *id as u32).collect()
+    }
+
     /// Kills all processes.
     pub(super) fn kill(&self) {
         // SAFETY: The handle is open.
@@ -91,6 +131,44 @@ impl Job {
             max_vms: counters.PeakPagefileUsage as u64,
         }
     }
+}
+
+/// Returns a process with its name, unless it ends by this time.
+fn going_on(pid: u32, until: Instant) -> Option<LeftBehind> {
+    // SAFETY: The call takes no pointer.
+    let raw = unsafe {
+        OpenProcess(
+            PROCESS_SYNCHRONIZE | PROCESS_QUERY_LIMITED_INFORMATION,
+            0,
+            pid,
+        )
+    };
+    if raw.is_null() {
+        return None;
+    }
+    // SAFETY: The handle is open, and nothing else owns it.
+    let process = unsafe { OwnedHandle::from_raw_handle(raw) };
+    let rest = until.saturating_duration_since(Instant::now()).as_millis() as u32;
+    // SAFETY: The handle is open.
+    if unsafe { WaitForSingleObject(process.as_raw_handle(), rest) } != WAIT_TIMEOUT {
+        return None;
+    }
+    let name = program_of(&process)?
+        .file_name()?
+        .to_string_lossy()
+        .into_owned();
+    // The system starts this one for a program that has no console yet.
+    (name != "conhost.exe").then_some(LeftBehind { name, pid })
+}
+
+fn program_of(process: &OwnedHandle) -> Option<PathBuf> {
+    let mut path = [0; 1024];
+    let mut length = path.len() as u32;
+    let process = process.as_raw_handle();
+    // SAFETY: The handle is open, and the call writes at most `length` characters.
+    let found =
+        unsafe { QueryFullProcessImageNameW(process, 0, path.as_mut_ptr(), &raw mut length) };
+    (found != 0).then(|| String::from_utf16_lossy(&path[..length as usize]).into())
 }
 
 /// Keeps a crash or a missing library from opening a dialog, at which a test would hang. Children inherit this.

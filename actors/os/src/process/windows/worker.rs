@@ -74,7 +74,7 @@ impl Worker {
             Stream::new(err, limits.cap, long_err).live(live, PrintedTo::Stderr),
         ];
         let job = Job::spawn(&mut command).map_err(|source| launcher.explain(&program, source))?;
-        self.supervise(job, streams, limits, switch)
+        self.supervise(job, streams, limits, switch, launch.orphans.is_some())
             .map_err(|source| ProcessError::Follow { program, source })
     }
 
@@ -84,6 +84,7 @@ impl Worker {
         mut streams: [Stream<'_>; 2],
         limits: Limits,
         switch: &StopSwitch,
+        names_leftovers: bool,
     ) -> io::Result<Ended> {
         let started = SystemTime::now();
         let begun = Instant::now();
@@ -93,6 +94,7 @@ impl Worker {
 
         let mut timed_out = false;
         let mut stopped = false;
+        let mut left_behind = Vec::new();
         // The age of the job when it was killed: at the leader's end, at the time limit, or on request.
         let mut killed = None;
         loop {
@@ -120,6 +122,9 @@ impl Worker {
                     has_ended |= age >= limits.timeout && job.leader.try_wait()?.is_some();
                     timed_out = !has_ended && age >= limits.timeout;
                     stopped = !has_ended && switch.stage() > StopStage::Run;
+                    if has_ended && names_leftovers {
+                        left_behind = job.left_behind();
+                    }
                     if has_ended || timed_out || stopped {
                         job.kill();
                         killed = Some(age);
@@ -140,6 +145,7 @@ impl Worker {
             stderr,
             duration: killed.unwrap_or(Duration::ZERO),
             started: Some(started),
+            left_behind,
             ..Output::default()
         };
         if self.measures {
