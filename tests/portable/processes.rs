@@ -38,11 +38,11 @@ fn a_timeout_ends_the_test_with_its_children_and_keeps_its_output() {
     // The time is for both processes to start on a busy machine.
     let run = tree.start(&["--timeout=10"]);
     let processes = [tree.waiting(), tree.waiting()];
-    run.finish()
-        .says(1, &["got TIMEOUT", "begun", "(1 timed out)"]);
     for process in processes {
         process.assert_killed();
     }
+    run.finish()
+        .says(1, &["got TIMEOUT", "begun", "(1 timed out)"]);
 }
 
 #[test]
@@ -54,7 +54,10 @@ fn a_child_that_outlives_its_test_is_killed_and_does_not_change_the_verdict() {
     // The run goes on, so it is the end of the test that ends the child.
     child.assert_killed();
     drop(next);
-    run.finish().says(0, &["2 passed", "1 leaked"]);
+    let ran = run.finish().says(0, &["2 passed"]);
+    // The backend of macOS kills such a child without seeing it.
+    let is_named = !cfg!(any(target_os = "macos", all(unix, feature = "portable")));
+    assert_eq!(ran.stdout.contains("1 leaked"), is_named, "{}", ran.stdout);
 }
 
 #[test]
@@ -63,15 +66,15 @@ fn ctrl_c_ends_the_run_with_a_summary_and_leaves_no_process() {
     let run = tree.start(&["-j1", "--order=listed"]);
     let processes = [tree.waiting(), tree.waiting()];
     run.press_ctrl_c();
-    run.finish()
-        .says(3, &["1 test: 1 passed, 2 not run (interrupted)"]);
     for process in processes {
         process.assert_killed();
     }
+    run.finish()
+        .says(3, &["1 test: 1 passed, 2 not run (interrupted)"]);
 }
 
 #[test]
-fn no_process_outlives_a_runner_that_assert_killed() {
+fn no_process_outlives_a_runner_that_is_killed() {
     let tree = Tree::v8(&[("hangs", HANGS)]);
     let run = tree.start(&[]);
     let processes = [tree.waiting(), tree.waiting()];
@@ -93,10 +96,10 @@ fn a_command_that_lists_tests_ends_with_the_run() {
     let run = tree.start(&[]);
     let processes = [tree.waiting(), tree.waiting()];
     run.press_ctrl_c();
-    run.finish().says(3, &["not all tests were listed"]);
     for process in processes {
         process.assert_killed();
     }
+    run.finish().says(3, &["not all tests were listed"]);
 }
 
 /// Each stream has more than a pipe holds, so a runner that read one after the other would wait for ever.

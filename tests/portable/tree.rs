@@ -248,7 +248,7 @@ impl Running {
         assert!(lines.any(|line| line.unwrap().contains(text)));
     }
 
-    /// Waits for its end.
+    /// Waits for its end. On Windows, a process that it leaves behind keeps its pipes open, so look for those first.
     pub fn finish(mut self) -> Ran {
         Ran::new(self.0.take().unwrap().wait_with_output().unwrap())
     }

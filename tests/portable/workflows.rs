@@ -31,8 +31,8 @@ fn watching_runs_a_test_again_when_it_is_edited() {
     let second = tree.waiting();
     assert_eq!(second.name, "second");
     run.press_ctrl_c();
-    run.finish().says(3, &[]);
     second.assert_killed();
+    run.finish().says(3, &[]);
 }
 
 fn git(tree: &Tree, args: &[&str]) {
