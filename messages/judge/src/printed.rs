@@ -14,7 +14,7 @@ use regex::Regex;
 use crate::checks::ExpectedLines;
 use crate::line_reader::{LineEnds, LineJudge, LineReader};
 use crate::search::{First, Searches, WordSearch};
-use crate::text::{is_space, strip};
+use crate::text::{is_space, pattern_of, strip};
 use crate::{allocations, checks, exception, grokdump, lines, node, template, test262};
 
 /// A stream that has ended. Each answer is true of all of it, even if only a part was kept.
@@ -92,7 +92,7 @@ impl<'t> Printed<'t> {
     /// Whether the pattern matches.
     pub(super) fn matches(&self, regex: &Regex) -> Result<bool, TooLong> {
         match &self.watched {
-            Some(watched) => watched.searches.matches(regex.as_str()),
+            Some(watched) => watched.searches.matches(&pattern_of(regex)),
             None => Ok(regex.is_match(self.text()?)),
         }
     }
@@ -229,13 +229,13 @@ fn patterns(judge: &Judge, stream: Stream) -> Vec<String> {
         ) => {
             let mut patterns = vec![uncaught.pattern.clone()];
             if *harness != HarnessReport::Silent && stream == Stream::Stdout {
-                patterns.push(test262::LOADED.as_str().into());
+                patterns.push(pattern_of(&test262::LOADED));
             }
             patterns
         }
         (Judge::Exception { .. }, Stream::Stdout) => {
             let mut patterns: Vec<String> = texts(&[exception::FAILED, exception::COMPLETE]);
-            patterns.push(exception::REPORT.as_str().to_owned());
+            patterns.push(pattern_of(&exception::REPORT));
             patterns
         }
         (
@@ -251,7 +251,7 @@ fn patterns(judge: &Judge, stream: Stream) -> Vec<String> {
             .map(|text| regex::escape(text))
             .collect(),
         (Judge::Node(_), Stream::Stdout) => {
-            vec![node::SKIP.as_str().into(), node::DEOPT.as_str().into()]
+            vec![pattern_of(&node::SKIP), pattern_of(&node::DEOPT)]
         }
         (Judge::GrokDump, Stream::Stdout) => texts(&[grokdump::SHIPPING, grokdump::NON_SHIPPING]),
         (Judge::PlausibleGrokDump, Stream::Stdout) => texts(&grokdump::REQUIRED_TEXTS),

@@ -14,7 +14,7 @@ use regex_automata::util::syntax;
 use regex_syntax::hir::{Class, Hir, HirKind};
 
 use crate::printed::TooLong;
-use crate::text::output_regex;
+use crate::text::{output_regex, pattern_of, with_any_line_end};
 
 /// Number of bytes that are kept before the end of a match.
 const BEFORE: usize = 64 << 10;
@@ -89,7 +89,7 @@ impl Searches {
 
     /// The first match of the pattern.
     pub(super) fn first(&self, regex: &Regex) -> Result<Option<First<'_>>, TooLong> {
-        let search = self.decided(regex.as_str())?;
+        let search = self.decided(&pattern_of(regex))?;
         if search.end.is_none() {
             return Ok(None);
         }
@@ -103,7 +103,7 @@ impl Searches {
                 text,
             })
         });
-        let too_long = || TooLong(format!("the match of {:?} is too long", regex.as_str()));
+        let too_long = || TooLong(format!("the match of {:?} is too long", pattern_of(regex)));
         found.map(Some).ok_or_else(too_long)
     }
 
@@ -153,9 +153,9 @@ impl Search {
                     .unicode_word_boundary(true)
                     .skip_cache_capacity_check(true),
             )
-            .syntax(syntax::Config::new().multi_line(multi_line).crlf(true))
+            .syntax(syntax::Config::new().multi_line(multi_line))
             .thompson(thompson::Config::new().nfa_size_limit(Some(MAX_COMPILED_BYTES)))
-            .build(&pattern)
+            .build(&with_any_line_end(&pattern))
             .inspect_err(|error| {
                 log::debug!("cannot search a long output for {pattern:?}: {error}");
             })

@@ -1,5 +1,9 @@
 //! Text split and stripped as in V8's runners (Python 2 byte strings).
 
+use std::convert::Infallible;
+
+use regex_syntax::ast::{self, AssertionKind, Ast};
+
 /// Whitespace in Python's byte strings: ASCII whitespace plus the vertical tab.
 pub(super) fn is_space(byte: &u8) -> bool {
     byte.is_ascii_whitespace() || *byte == b'\x0b'
@@ -50,11 +54,51 @@ pub(super) fn same_text(one: &[u8], other: &[u8]) -> bool {
     one == other || String::from_utf8_lossy(one) == String::from_utf8_lossy(other)
 }
 
+/// What stands for `$` in a regular expression for output.
+const ANY_LINE_END: &str = "(?:(?R:$)|$)";
+
+/// Returns the pattern of an [`output_regex`] as it was written.
+pub(super) fn pattern_of(regex: &regex::Regex) -> String {
+    regex.as_str().replace(ANY_LINE_END, "$")
+}
+
 /// Begins a regular expression for output, in which CR LF ends a line as LF does.
 pub(super) fn output_regex(pattern: &str) -> regex::RegexBuilder {
-    let mut builder = regex::RegexBuilder::new(pattern);
-    builder.crlf(true);
-    builder
+    regex::RegexBuilder::new(&with_any_line_end(pattern))
+}
+
+/// Returns a pattern in which each `$` also matches before CR LF. With the flag `R` for the whole pattern, `.` would no longer
+/// match a CR, and a pattern for errors would miss one in a progress line. An invalid pattern stays as it is.
+pub(super) fn with_any_line_end(pattern: &str) -> String {
+    /// The offsets of the anchors `$`.
+    struct LineEnds(Vec<usize>);
+
+    impl ast::Visitor for LineEnds {
+        type Output = Vec<usize>;
+        type Err = Infallible;
+
+        fn visit_pre(&mut self, node: &Ast) -> Result<(), Infallible> {
+            if let Ast::Assertion(anchor) = node
+                && anchor.kind == AssertionKind::EndLine
+            {
+                self.0.push(anchor.span.start.offset);
+            }
+            Ok(())
+        }
+
+        fn finish(self) -> Result<Vec<usize>, Infallible> {
+            Ok(self.0)
+        }
+    }
+
+    let mut changed = pattern.to_owned();
+    if let Ok(tree) = ast::parse::Parser::new().parse(pattern) {
+        let Ok(offsets) = ast::visit(&tree, LineEnds(Vec::new()));
+        for at in offsets.into_iter().rev() {
+            changed.replace_range(at..=at, ANY_LINE_END);
+        }
+    }
+    changed
 }
 
 /// Compiles a regular expression that is written in this crate.
@@ -124,5 +168,19 @@ mod tests {
             quoted_bytes(Some(&[0xff; 200])),
             format!("\"{}\"...", "\\xff".repeat(120))
         );
+    }
+
+    #[test]
+    fn cr_lf_ends_a_line_and_a_dot_still_matches_cr() {
+        let matches = |pattern, text| {
+            output_regex(pattern)
+                .multi_line(true)
+                .build()
+                .unwrap()
+                .is_match(text)
+        };
+        assert!(matches("^a$", "a\r\nb") && matches("^a$", "a\nb") && matches("a\r$", "a\r\n"));
+        assert!(matches("ERROR.*failed", "ERROR 10%\r failed") && matches("a.*\nb", "a\r\nb"));
+        assert!(matches(r"\$[$]", "$$") && !matches("^a$", "ab\r\n"));
     }
 }
