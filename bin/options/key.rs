@@ -212,6 +212,7 @@ fn names(sections: &[Section], name: impl Fn(&str, &str) -> String) -> Vec<Strin
     names
 }
 
-fn upper(text: &str) -> String {
+/// Returns a key as it is written in the name of a variable.
+pub fn upper(text: &str) -> String {
     text.to_ascii_uppercase().replace('-', "_")
 }

@@ -12,7 +12,7 @@ mod key;
 mod layers;
 pub mod paths;
 
-pub use key::{Entries, Section, SettingError, SettingKey, hint_for};
+pub use key::{Entries, Section, SettingError, SettingKey, hint_for, upper};
 pub use layers::{ConfigError, Layer, environment, lay, parse, read};
 
 /// The harm that an option's value can do if someone other than the user chose it. It decides what a `runner.toml`

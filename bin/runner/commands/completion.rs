@@ -74,7 +74,7 @@ fn tests(typed: &str) -> Option<BTreeSet<String>> {
     let options = options()?;
     let (suites, _) = Wanted::choices(&options).ok()?;
     if suites.len() > 1 && !typed.contains('/') {
-        let has_tests = |name: &str| options.root.join("test").join(name).is_dir();
+        let has_tests = |name: &str| options.test_root().join(name).is_dir();
         return Some(
             suites
                 .into_iter()

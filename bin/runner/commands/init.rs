@@ -5,10 +5,9 @@ use std::path::{Path, PathBuf};
 
 use clap::{Command, CommandFactory, Parser};
 use flotilla_messages::System;
-use flotilla_os::files::has_execute_bit;
 use flotilla_suites::{
-    Host, SETTINGS_FILE, TreeFeatures, is_google_test, is_test262, suite_of_file,
-    test262_fetch_command, test262_submodule,
+    Host, SETTINGS_FILE, TreeFeatures, is_google_test, is_test262, test262_fetch_command,
+    test262_submodule,
 };
 use toml::Value;
 use walkdir::WalkDir;
@@ -17,6 +16,7 @@ use super::host::host_file;
 use super::{CommandError, create, print};
 use crate::runner::cli::Cli;
 use crate::runner::tree;
+use crate::runner::tree::locate::is_loose_program;
 
 /// How deep programs and lists are looked for. Hermes has its list in `utils/testsuite`, Cargo its programs in
 /// `target/release`.
@@ -195,7 +195,7 @@ impl Project {
             self.skip_lists.push(relative);
         } else if path.ends_with(QUICKJS_ERRORS) {
             self.expectations.push(relative);
-        } else if has_execute_bit(path) && suite_of_file(path).is_none() {
+        } else if is_loose_program(path) {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             if name
                 .split('.')

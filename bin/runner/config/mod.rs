@@ -18,7 +18,7 @@ use serde::de::Error as _;
 use settings::{ALIASES, Filter, Settings};
 use toml::{Table, Value};
 
-use crate::options::{ConfigError, Declares, Entries, Section, environment, hint_for, lay};
+use crate::options::{ConfigError, Declares, Entries, Section, environment, hint_for, lay, upper};
 use crate::runner::cli::modes::ChangingInputs;
 use crate::runner::cli::{Cli, node};
 use crate::runner::config::settings::Confirm;
@@ -269,12 +269,7 @@ fn unused_file(cli: &Cli, root: &Path) -> Option<PathBuf> {
 
 /// Returns a variable under our name of its setting.
 fn without_alias((name, value): (OsString, OsString)) -> (OsString, OsString) {
-    let variable = |key: &str| {
-        format!(
-            "{VARIABLE_PREFIX}__{}",
-            key.to_ascii_uppercase().replace('-', "_")
-        )
-    };
+    let variable = |key: &str| format!("{VARIABLE_PREFIX}__{}", upper(key));
     let own = ALIASES.iter().find(|(alias, _)| name == *variable(alias));
     (own.map_or(name, |(_, key)| variable(key).into()), value)
 }

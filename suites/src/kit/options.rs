@@ -128,7 +128,7 @@ pub struct Options {
 
 impl Options {
     /// Returns the directory of the suites.
-    pub(crate) fn test_root(&self) -> PathBuf {
+    pub fn test_root(&self) -> PathBuf {
         self.root
             .join(self.test_root.as_deref().unwrap_or(Path::new("test")))
     }
