@@ -68,10 +68,21 @@ impl System {
 
     /// Returns the path of a program's file: `d8` is `d8.exe` on Windows.
     pub fn program(self, path: &Path) -> Cow<'_, Path> {
-        if self == Self::Windows && path.extension().is_none() {
-            return path.with_extension("exe").into();
+        if self == Self::Windows && !Self::has_windows_program_extension(path) {
+            // A name such as `js-1.2` only seems to have an extension.
+            let mut name = path.as_os_str().to_owned();
+            name.push(".exe");
+            return PathBuf::from(name).into();
         }
         path.into()
+    }
+
+    /// Whether Windows can start a file with this name.
+    pub fn has_windows_program_extension(path: &Path) -> bool {
+        let extension = path.extension().unwrap_or_default();
+        ["exe", "com", "bat", "cmd"]
+            .iter()
+            .any(|known| extension.eq_ignore_ascii_case(known))
     }
 
     /// Returns a path for the same [program](Self::program) on all systems: `d8.exe` is `d8` on Windows.
@@ -165,6 +176,7 @@ mod tests {
             program(Windows, "out/x64.release/d8"),
             Path::new("out/x64.release/d8.exe")
         );
+        assert_eq!(program(Windows, "js-1.2"), Path::new("js-1.2.exe"));
         assert_eq!(program(Windows, "engine.cmd"), Path::new("engine.cmd"));
         assert_eq!(program(MacOs, "out/d8"), Path::new("out/d8"));
     }
@@ -174,7 +186,8 @@ mod tests {
         let portable =
             |system: System, path: &str| system.portable_program(path.as_ref()).into_owned();
         assert_eq!(portable(Windows, "out/d8.exe"), Path::new("out/d8"));
-        assert_eq!(portable(Windows, "js-1.2.exe"), Path::new("js-1.2.exe"));
+        assert_eq!(portable(Windows, "js-1.2.exe"), Path::new("js-1.2"));
+        assert_eq!(portable(Windows, "js.cmd"), Path::new("js.cmd"));
         assert_eq!(portable(Linux, "out/d8.exe"), Path::new("out/d8.exe"));
     }
 

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use flotilla_os::process::RunId;
 use flotilla_os::process::preparation::check_isolation;
+use flotilla_os::process::scratch::short_temp_dir;
 use flotilla_os::{PathExt, ReadRoot};
 use flotilla_report::refuse_links;
 use flotilla_suites::{FlakyTests, NodeOptions, Shard, TreeFeatures};
@@ -189,7 +190,7 @@ pub fn prepare_temp_dir(settings: &mut Settings, root: &ReadRoot) -> Result<(), 
     let Some(path) = settings.temp_dir.clone().or_else(|| {
         TreeFeatures::at(root)
             .supplies_temp_dirs
-            .then(std::env::temp_dir)
+            .then(short_temp_dir)
     }) else {
         return Ok(());
     };

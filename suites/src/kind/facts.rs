@@ -156,7 +156,10 @@ impl RunFacts {
 /// Returns the program at a path that is absolute or relative to the root. On Windows, `.exe` may be left out.
 pub fn program_at(root: &Path, path: &Path) -> Program {
     let path = normalize(&root.join(path));
-    Program::Shell(Arg::below(root, &System::HOST.program(&path)))
+    let completed = System::HOST.program(&path);
+    // A script such as `engine.js` may be what `--command-prefix` runs.
+    let is_meant = path.extension().is_some() && path.is_file();
+    Program::Shell(Arg::below(root, if is_meant { &path } else { &completed }))
 }
 
 /// The rules by which a tree's own runner plans a run.

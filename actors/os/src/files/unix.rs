@@ -274,12 +274,12 @@ pub fn open_lock_file(path: &Path) -> io::Result<File> {
     Ok(rustix::fs::open(path, flags, Mode::from_raw_mode(0o666))?.into())
 }
 
-/// Tells readers, until the file is closed, that more may be written to it. Waits for a reader that is just asking.
+/// Tells readers, until the file is closed, that more may be written to it.
 ///
 /// # Errors
-/// The file cannot be locked.
+/// Of the kind `WouldBlock` if another process has marked the file, or is just [asking](is_being_written).
 pub fn mark_as_being_written(file: &File) -> io::Result<()> {
-    file.lock()
+    Ok(file.try_lock()?)
 }
 
 /// Whether a file is [marked](mark_as_being_written) through another descriptor.

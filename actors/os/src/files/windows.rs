@@ -10,6 +10,7 @@ use std::time::UNIX_EPOCH;
 use std::{io, ptr};
 
 use cap_fs_ext::MetadataExt;
+use flotilla_messages::System;
 use windows_sys::Win32::Foundation::{
     ERROR_ACCESS_DENIED, ERROR_LOCK_VIOLATION, ERROR_SHARING_VIOLATION,
 };
@@ -132,12 +133,7 @@ pub fn is_device(_: fs::FileType) -> bool {
 
 /// Whether a path leads to a file that is marked as a program, which its extension does here.
 pub fn has_execute_bit(path: &Path) -> bool {
-    let extension = path.extension().unwrap_or_default();
-    let programs = ["exe", "com", "bat", "cmd"];
-    programs
-        .iter()
-        .any(|known| extension.eq_ignore_ascii_case(known))
-        && path.is_file()
+    System::has_windows_program_extension(path) && path.is_file()
 }
 
 /// Returns `None`: owners are not looked at.
@@ -256,19 +252,23 @@ pub fn open_lock_file(path: &Path) -> io::Result<File> {
 /// Tells readers, until the file is closed, that more may be written to it.
 ///
 /// # Errors
-/// The file cannot be locked.
+/// Of the kind `WouldBlock` if another process has marked the file, or is just [asking](is_being_written).
 pub fn mark_as_being_written(file: &File) -> io::Result<()> {
     // SAFETY: The handle is open, and the call takes no pointer.
-    match unsafe { LockFile(file.as_raw_handle(), 0, MARK_OFFSET_HIGH, 1, 0) } {
-        0 => Err(io::Error::last_os_error()),
-        _ => Ok(()),
+    if unsafe { LockFile(file.as_raw_handle(), 0, MARK_OFFSET_HIGH, 1, 0) } != 0 {
+        return Ok(());
     }
+    let error = io::Error::last_os_error();
+    if error.raw_os_error() == Some(ERROR_LOCK_VIOLATION.cast_signed()) {
+        return Err(io::ErrorKind::WouldBlock.into());
+    }
+    Err(error)
 }
 
 /// Whether a file is [marked](mark_as_being_written) through another handle.
 pub fn is_being_written(file: &File) -> bool {
     if let Err(error) = mark_as_being_written(file) {
-        return error.raw_os_error() == Some(ERROR_LOCK_VIOLATION.cast_signed());
+        return error.kind() == io::ErrorKind::WouldBlock;
     }
     // SAFETY: The handle is open, and the call takes no pointer.
     unsafe { UnlockFile(file.as_raw_handle(), 0, MARK_OFFSET_HIGH, 1, 0) };

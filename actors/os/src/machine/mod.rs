@@ -24,6 +24,11 @@ const MEMINFO: &str = "/proc/meminfo";
 /// # Errors
 /// The system does not tell.
 pub fn memory_in_use() -> io::Result<f64> {
+    if !cfg!(target_os = "linux") {
+        return Err(io::Error::other(
+            "only Linux tells how much memory is in use",
+        ));
+    }
     let text = fs::read_to_string(MEMINFO)
         .map_err(|error| io::Error::new(error.kind(), format!("cannot read {MEMINFO}: {error}")))?;
     percent_in_use(&text).ok_or_else(|| {

@@ -16,6 +16,17 @@ pub fn path(run: &RunId, parent: Option<&Path>) -> PathBuf {
         .join(format!("flo-{:.8}", run.to_string()))
 }
 
+/// Returns the system's temporary directory, or `/tmp` in the place of the one that macOS gives each user. That has so long
+/// a path that sockets cannot be made below it.
+pub fn short_temp_dir() -> PathBuf {
+    let dir = std::env::temp_dir();
+    if dir.starts_with("/var/folders") {
+        "/tmp".into()
+    } else {
+        dir
+    }
+}
+
 /// Creates a directory that only this user can enter, unless it exists.
 ///
 /// # Errors

@@ -12,6 +12,7 @@ use windows_sys::Win32::System::Console::{STD_OUTPUT_HANDLE, SetStdHandle};
 pub fn keep_descriptors() {}
 
 /// Returns standard output for `/dev/stdout` and standard error for `/dev/stderr`, so that commands work on all systems.
+/// Likewise, `/dev/null` is the device `NUL`.
 ///
 /// # Errors
 /// No file can be opened.
@@ -19,6 +20,7 @@ pub fn standard_stream(path: &Path) -> io::Result<Option<File>> {
     let handle = match path.to_str() {
         Some("/dev/stdout") => io::stdout().as_handle().try_clone_to_owned()?,
         Some("/dev/stderr") => io::stderr().as_handle().try_clone_to_owned()?,
+        Some("/dev/null" | "NUL" | "nul") => File::options().write(true).open("NUL")?.into(),
         _ => return Ok(None),
     };
     Ok(Some(handle.into()))

@@ -263,8 +263,13 @@ impl RecordFile {
     /// Begins a record in an empty file. `is_own` tells whether the run is that of this process.
     pub(crate) fn new(number: u64, path: PathBuf, file: File, is_own: bool) -> io::Result<Self> {
         // On a file system without locks, a run that goes on looks like a killed one.
-        if let Err(error) = mark_as_being_written(&file) {
-            log::debug!("cannot lock {}: {error}", path.display());
+        while let Err(error) = mark_as_being_written(&file) {
+            if error.kind() != io::ErrorKind::WouldBlock {
+                log::debug!("cannot lock {}: {error}", path.display());
+                break;
+            }
+            // The file is new, so only a reader can have the lock, for a moment.
+            std::thread::sleep(std::time::Duration::from_millis(1));
         }
         let mark = if is_own { mark(&file)? } else { Vec::new() };
 

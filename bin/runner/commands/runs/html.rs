@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use flotilla_messages::{ExitCode, Reporter, shell_words};
+use flotilla_os::process::starting_detached;
 use flotilla_report::format::clause;
 use flotilla_report::record::{RecordStore, RunReader, RunRef, RunState, os_string};
 use flotilla_report::{
@@ -75,8 +76,10 @@ pub fn report(place: &RecordPlace, args: &ReportArgs) -> Result<ExitCode, Comman
 /// Shows a file in the user's browser. A machine without one is no reason for a run to fail.
 pub fn open_in_browser(path: &Path) {
     let opened = match std::env::var("BROWSER") {
-        Ok(browser) if !browser.is_empty() => open::with_detached(path, browser),
-        _ => open::that_detached(path),
+        Ok(browser) if !browser.is_empty() => {
+            starting_detached(|| open::with_detached(path, browser))
+        }
+        _ => starting_detached(|| open::that_detached(path)),
     };
     if let Err(error) = opened {
         log::debug!("cannot open a browser: {error}");

@@ -86,12 +86,17 @@ pub(crate) fn hung_processes(leader: Pid) -> Vec<HungProcess> {
         let mut words = line.split_whitespace();
         words.next().filter(|word| *word == group)?;
         let pid = words.next()?.parse().ok()?;
-        let state = format!("state {}", words.next()?);
+        let state = match words.next()?.chars().next()? {
+            'R' => "running",
+            'T' => "stopped",
+            'Z' => "zombie",
+            _ => "sleeping",
+        };
         let name = words.collect::<Vec<_>>().join(" ");
         let thread = HungThread {
             id: pid,
             name: name.clone(),
-            state,
+            state: state.into(),
         };
         Some(HungProcess {
             pid,

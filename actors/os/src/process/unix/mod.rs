@@ -26,3 +26,8 @@ pub(super) use pause::ProcessClock;
 pub use resident::Resident;
 pub(super) use spawn::lead_group;
 pub use worker::Worker;
+
+/// Calls a function that starts a program which must outlive this one, such as a browser. Only Windows has to be told.
+pub fn starting_detached<T>(start: impl FnOnce() -> T) -> T {
+    start()
+}

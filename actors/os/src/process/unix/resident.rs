@@ -149,7 +149,7 @@ impl Worker {
         let age = || clock.now().saturating_duration_since(begun);
         while warm_answer(streams[0].whole()?, number).is_none() {
             let rest = limits.timeout.checked_sub(age())?;
-            let ready = wait(engine.socket.as_fd(), switch, &streams, Some(rest)).ok()?;
+            let ready = wait(Some(engine.socket.as_fd()), switch, &streams, Some(rest)).ok()?;
             if ready.switch && switch.stage() > StopStage::Run {
                 return None;
             }

@@ -355,6 +355,10 @@ fn the_cap_cuts_each_stream_and_counts_it_whole() {
 }
 
 #[test]
+#[cfg_attr(
+    feature = "portable",
+    ignore = "the portable backend measures no memory"
+)]
 fn the_memory_of_a_process_is_measured_while_it_runs() {
     for worker in workers() {
         let mut worker = worker.measuring(true);
@@ -386,6 +390,10 @@ fn the_memory_of_a_process_is_measured_while_it_runs() {
 }
 
 #[test]
+#[cfg_attr(
+    feature = "portable",
+    ignore = "the portable backend measures no memory"
+)]
 fn a_process_is_looked_at_before_its_deadline_kills_it() {
     for worker in workers() {
         let mut worker = worker.measuring(true);

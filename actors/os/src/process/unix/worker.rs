@@ -220,8 +220,13 @@ impl Worker {
             let is_running = matches!(phase, Phase::Running { .. });
             let look = is_running.then(|| suspension.rest(now));
             let timers = [phase.rest(now), meter.rest(now), look, files];
-            let ready = wait(end, switch, &streams, timers.into_iter().flatten().min())
-                .map_err(|errno| SuperviseError::Follow(errno.into()))?;
+            let ready = wait(
+                Some(end),
+                switch,
+                &streams,
+                timers.into_iter().flatten().min(),
+            )
+            .map_err(|errno| SuperviseError::Follow(errno.into()))?;
             ended = ready.ended;
 
             if !ended {
@@ -575,20 +580,20 @@ pub(super) struct Ready {
 
 /// Waits until there is something to do, at most for `timeout`. If a signal interrupts that, polls without waiting.
 pub(super) fn wait(
-    end: BorrowedFd<'_>,
+    end: Option<BorrowedFd<'_>>,
     switch: &StopSwitch,
     streams: &[Stream<'_>; 2],
     timeout: Option<Duration>,
 ) -> Result<Ready, Errno> {
-    let awaited = |descriptor| PollFd::from_borrowed_fd(descriptor, PollFlags::IN);
-    // In place of a stream that has ended, the end of the process is polled twice.
-    let [out, err] = [&streams[0], &streams[1]].map(Stream::pipe);
-    let mut list = [
-        awaited(end),
-        awaited(switch.descriptor()),
-        awaited(out.unwrap_or(end)),
-        awaited(err.unwrap_or(end)),
+    // Each descriptor is listed once at most: of several entries for one, macOS answers only the last.
+    let wanted = [
+        end,
+        Some(switch.descriptor()),
+        streams[0].pipe(),
+        streams[1].pipe(),
     ];
+    let awaited = |descriptor| PollFd::from_borrowed_fd(descriptor, PollFlags::IN);
+    let mut list: Vec<PollFd<'_>> = wanted.into_iter().flatten().map(awaited).collect();
     let mut timeout = timeout.map(timespec);
     while let Err(errno) = poll(&mut list, timeout.as_ref()) {
         if errno != Errno::INTR {
@@ -596,11 +601,13 @@ pub(super) fn wait(
         }
         timeout = Some(Timespec::default());
     }
-    let [ended, switch, out_ready, err_ready] = list.map(|item| !item.revents().is_empty());
+    let mut answers = list.iter().map(|item| !item.revents().is_empty());
+    let [ended, switch, out, err] =
+        wanted.map(|descriptor| descriptor.is_some() && answers.next() == Some(true));
     Ok(Ready {
         ended,
         switch,
-        streams: [out_ready && out.is_some(), err_ready && err.is_some()],
+        streams: [out, err],
     })
 }
 
@@ -618,8 +625,7 @@ pub(super) fn read_until(
         let rest = until
             .saturating_duration_since(switch.clock.now())
             .min(READ_FILES);
-        // In place of a stream that has ended, the switch is polled twice.
-        let Ok(ready) = wait(switch.descriptor(), switch, streams, Some(rest)) else {
+        let Ok(ready) = wait(None, switch, streams, Some(rest)) else {
             break;
         };
         if ready.switch {
@@ -655,7 +661,7 @@ pub(super) fn drain(
     buffer: &mut [u8],
 ) {
     let until = Instant::now() + DRAIN;
-    let Ok(ready) = wait(end, switch, streams, Some(Duration::ZERO)) else {
+    let Ok(ready) = wait(Some(end), switch, streams, Some(Duration::ZERO)) else {
         return;
     };
     for (stream, readable) in streams.iter_mut().zip(ready.streams) {

@@ -1,12 +1,12 @@
 //! A Job Object: a process and all its descendants, which cannot leave it.
 
-use std::io;
 use std::os::windows::io::{AsHandle, AsRawHandle, FromRawHandle, OwnedHandle};
 use std::os::windows::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Child, Command};
-use std::ptr;
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
+use std::{io, ptr};
 
 use flotilla_messages::outcome::MAX_LEFT_BEHIND;
 use flotilla_messages::{LeftBehind, Memory};
@@ -15,14 +15,15 @@ use windows_sys::Win32::System::Diagnostics::Debug::{
     SEM_FAILCRITICALERRORS, SEM_NOGPFAULTERRORBOX, SEM_NOOPENFILEERRORBOX, SetErrorMode,
 };
 use windows_sys::Win32::System::JobObjects::{
-    AssignProcessToJobObject, CreateJobObjectW, JOB_OBJECT_LIMIT_DIE_ON_UNHANDLED_EXCEPTION,
-    JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE, JOBOBJECT_EXTENDED_LIMIT_INFORMATION,
+    AssignProcessToJobObject, CreateJobObjectW, JOB_OBJECT_LIMIT,
+    JOB_OBJECT_LIMIT_DIE_ON_UNHANDLED_EXCEPTION, JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE,
+    JOB_OBJECT_LIMIT_SILENT_BREAKAWAY_OK, JOBOBJECT_EXTENDED_LIMIT_INFORMATION,
     JobObjectBasicProcessIdList, JobObjectExtendedLimitInformation, QueryInformationJobObject,
     SetInformationJobObject, TerminateJobObject,
 };
 use windows_sys::Win32::System::ProcessStatus::{K32GetProcessMemoryInfo, PROCESS_MEMORY_COUNTERS};
 use windows_sys::Win32::System::Threading::{
-    CREATE_NEW_PROCESS_GROUP, CREATE_SUSPENDED, INFINITE, OpenProcess,
+    CREATE_NEW_PROCESS_GROUP, CREATE_SUSPENDED, GetCurrentProcess, INFINITE, OpenProcess,
     PROCESS_QUERY_LIMITED_INFORMATION, PROCESS_SYNCHRONIZE, QueryFullProcessImageNameW,
     WaitForSingleObject,
 };
@@ -49,7 +50,12 @@ pub(super) struct Job {
 impl Job {
     /// Starts a command in a new job.
     pub(super) fn spawn(command: &mut Command) -> io::Result<Self> {
-        let handle = create_job()?;
+        // The second flag also holds for a test that allows dialogs again.
+        let handle = create_job(
+            JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE | JOB_OBJECT_LIMIT_DIE_ON_UNHANDLED_EXCEPTION,
+        )?;
+        // Until the process is in this job, only the outer one can end it.
+        own_job();
         // The process must be in the job before it can start others. In a group of its own, it does not get the
         // user's Ctrl-C, which would look like a crash.
         let mut leader = command
@@ -179,23 +185,65 @@ pub(super) fn forbid_dialogs() {
     };
 }
 
-fn create_job() -> io::Result<OwnedHandle> {
+/// Returns the job of this process itself, which kills all that it has started when it ends. The first call enters it.
+fn own_job() -> Option<&'static OwnedHandle> {
+    // A process cannot leave a job, so there is one for its whole life.
+    static JOB: OnceLock<Option<OwnedHandle>> = OnceLock::new();
+    let enter = || {
+        let job = create_job(JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE)?;
+        // SAFETY: The call takes no argument.
+        let own = unsafe { GetCurrentProcess() };
+        // SAFETY: Both handles are open.
+        match unsafe { AssignProcessToJobObject(job.as_raw_handle(), own) } {
+            0 => Err(io::Error::last_os_error()),
+            _ => Ok(job),
+        }
+    };
+    JOB.get_or_init(|| {
+        enter()
+            .inspect_err(|error| log::debug!("cannot enter a job: {error}"))
+            .ok()
+    })
+    .as_ref()
+}
+
+/// Calls a function that starts a program which must outlive this one, such as a browser.
+pub fn starting_detached<T>(start: impl FnOnce() -> T) -> T {
+    let allow = |flags| {
+        if let Some(job) = own_job()
+            && let Err(error) = set_limits(job, JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE | flags)
+        {
+            log::debug!("cannot change the job of this process: {error}");
+        }
+    };
+    allow(JOB_OBJECT_LIMIT_SILENT_BREAKAWAY_OK);
+    let started = start();
+    allow(0);
+    started
+}
+
+fn create_job(flags: JOB_OBJECT_LIMIT) -> io::Result<OwnedHandle> {
     // SAFETY: Both arguments may be null.
     let raw = unsafe { CreateJobObjectW(ptr::null(), ptr::null()) };
     if raw.is_null() {
         return Err(io::Error::last_os_error());
     }
     // SAFETY: The handle is open, and nothing else owns it.
-    let handle = unsafe { OwnedHandle::from_raw_handle(raw) };
+    let job = unsafe { OwnedHandle::from_raw_handle(raw) };
+    set_limits(&job, flags)?;
+    Ok(job)
+}
+
+fn set_limits(job: &OwnedHandle, flags: JOB_OBJECT_LIMIT) -> io::Result<()> {
     let mut limits = JOBOBJECT_EXTENDED_LIMIT_INFORMATION::default();
-    // The second flag also holds for a test that allows dialogs again.
-    limits.BasicLimitInformation.LimitFlags =
-        JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE | JOB_OBJECT_LIMIT_DIE_ON_UNHANDLED_EXCEPTION;
+    limits.BasicLimitInformation.LimitFlags = flags;
     let size = size_of_val(&limits) as u32;
     let class = JobObjectExtendedLimitInformation;
     // SAFETY: The handle is open, and `limits` has the type and the size that this class of information needs.
-    match unsafe { SetInformationJobObject(raw, class, (&raw const limits).cast(), size) } {
+    match unsafe {
+        SetInformationJobObject(job.as_raw_handle(), class, (&raw const limits).cast(), size)
+    } {
         0 => Err(io::Error::last_os_error()),
-        _ => Ok(handle),
+        _ => Ok(()),
     }
 }

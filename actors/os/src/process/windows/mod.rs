@@ -14,6 +14,7 @@ use std::process::Command;
 
 use flotilla_messages::Output;
 
+pub use self::job::starting_detached;
 pub use self::worker::Worker;
 use super::{
     Ended, Hang, HangInspector, HungProcess, Launch, Launcher, Limits, LongReader, StopSwitch,
