@@ -45,3 +45,11 @@ mod test262;
 mod truth;
 mod watch;
 mod words;
+
+/// The word with which a script starts a process that is as hard to find as the backend allows: only Linux's own finds
+/// one that has left its group.
+const DETACH: &str = if cfg!(feature = "portable") {
+    ""
+} else {
+    "setsid"
+};

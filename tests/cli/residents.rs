@@ -47,6 +47,10 @@ fn distinct(values: Vec<String>) -> usize {
 }
 
 #[test]
+#[cfg_attr(
+    feature = "portable",
+    ignore = "the portable backend has no fork server"
+)]
 fn forks_share_a_parent_but_neither_state_nor_random_numbers() {
     let code = "assert(!globalThis.mark); globalThis.mark = true; var stat = read('/proc/self/stat').split(' ');\
         assert.sameValue(stat[0], stat[4]); print('parent=' + stat[3]); print('random=' + Math.random());\
@@ -133,6 +137,10 @@ fn running(tree: &Fixture) -> [Pid; 2] {
 }
 
 #[test]
+#[cfg_attr(
+    feature = "portable",
+    ignore = "the portable backend has no fork server"
+)]
 fn a_fork_has_its_own_timeout_crash_and_output() {
     let tree = with(&[
         "print('first'); for (;;);",
@@ -164,6 +172,10 @@ fn a_fork_has_its_own_timeout_crash_and_output() {
 }
 
 #[test]
+#[cfg_attr(
+    feature = "portable",
+    ignore = "the portable backend has no fork server"
+)]
 fn a_killed_server_is_no_verdict_and_a_killed_runner_leaves_no_fork() {
     let tree = with(&["for (;;) try { read('gate'); break; } catch {}", ""]);
     let start = || tree.start(&[&ONE_BY_ONE[..], &["--timeout=1000", "own"]].concat());

@@ -155,6 +155,10 @@ fn a_long_difference_is_shown_in_part() {
 }
 
 #[test]
+#[cfg_attr(
+    feature = "portable",
+    ignore = "the portable backend measures no memory"
+)]
 fn json_has_memory_shard_and_marks_of_each_run() {
     let tree = Fixture::with(&[
         (

@@ -69,14 +69,16 @@ fn shows_the_deadlock(debugger: &str) {
         return;
     };
     let ran = run(&tree, &["-t1", "mjsunit/hang"]);
+    // `ps` does not list threads in the same way on all systems.
+    let process = if cfg!(feature = "portable") {
+        " program: sleeping"
+    } else {
+        " program: 2 threads"
+    };
     says(
         &ran,
         1,
-        &[
-            "Processes at the time limit:",
-            " program: 2 threads",
-            "1 timed out",
-        ],
+        &["Processes at the time limit:", process, "1 timed out"],
     );
     if may_attach() {
         says(&ran, 1, &["guilty_left", "guilty_right"]);

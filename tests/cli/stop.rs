@@ -11,10 +11,13 @@ use insta::assert_snapshot;
 use rustix::process::{Pid, Signal, kill_process};
 use support::{Fixture, Ran, json, until};
 
+use crate::DETACH;
+
 /// Creates a tree whose second test reports that it runs and then hangs, with one child in its group and one in a
 /// separate session. Both hold its output open.
 fn hanging() -> Fixture {
-    let script = "setsid sleep 1000 &\nsleep 1000 &\ntouch \"$FIXTURE/runs\"\nsleep 1000";
+    let script =
+        &format!("{DETACH} sleep 1000 &\nsleep 1000 &\ntouch \"$FIXTURE/runs\"\nsleep 1000");
     Fixture::with(&[
         ("a-first", "exit 0"),
         ("b-hang", script),
@@ -212,6 +215,10 @@ fn a_signal_ends_a_list_and_a_debugger_with_the_exit_code_of_a_run() {
             "{signal:?}"
         );
         until("nothing is left", || tree.processes().is_empty());
+    }
+    if cfg!(feature = "portable") {
+        // A debugger is in the runner's own group, which that backend does not kill.
+        return;
     }
     for (signal, code) in [(Signal::TERM, 4), (Signal::HUP, 4)] {
         let tree = Fixture::with(&[("a", "exit 0")]);

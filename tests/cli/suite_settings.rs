@@ -8,6 +8,8 @@ use insta::assert_snapshot;
 use rustix::fs::{CWD, Mode, mkfifoat};
 use support::{Fixture, Ran, json, says};
 
+use crate::DETACH;
+
 /// Each file is a shell script.
 const SCRIPTS: &str = "kind = 'files'\nfiles = '*.sh'\ncommand = 'sh {file}'\n";
 
@@ -210,7 +212,8 @@ fn tests_whose_setup_command_fails_are_not_run() {
     says(&tree.run(&["own"]), 1, &["2 tests: 2 failed", reason]);
     assert!(!tree.path("ran").exists());
     // The setup command has a time limit, and leaves nothing behind.
-    let toml = "setup = ['sh', '-c', 'setsid sleep 1000 & sleep 1000']\nsetup-timeout = 0.3\n";
+    let toml =
+        &format!("setup = ['sh', '-c', '{DETACH} sleep 1000 & sleep 1000']\nsetup-timeout = 0.3\n");
     let tree = own(toml, &[("a", "true")]);
     says(
         &tree.run(&["own"]),
@@ -224,6 +227,10 @@ fn tests_whose_setup_command_fails_are_not_run() {
 const LEAVES: &str = "& until grep -q sleep /proc/$!/comm; do :; done";
 
 #[test]
+#[cfg_attr(
+    feature = "portable",
+    ignore = "the portable backend does not name such processes"
+)]
 fn processes_that_a_test_leaves_behind_are_named() {
     let tree = own(
         "",

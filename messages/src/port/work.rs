@@ -190,7 +190,7 @@ pub struct JudgedRun {
 
 /// How a lease ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(
+#[allow(
     clippy::large_enum_variant,
     reason = "nearly every ending is the large variant"
 )]

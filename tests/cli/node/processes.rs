@@ -8,6 +8,8 @@ use flotilla_messages::for_tests::skipped;
 use flotilla_os::process::preparation::check_isolation;
 use support::{Fixture, Ran, runner_path, says};
 
+use crate::DETACH;
+
 #[test]
 fn each_test_gets_a_number_an_empty_directory_outside_the_tree_and_files_for_its_output() {
     let script = r#"set -e
@@ -105,7 +107,7 @@ fn signals_are_crashes_known_issues_must_fail_and_skips_have_their_reason() {
 /// nodejs/node#6989, #30824 and #31955.
 #[test]
 fn a_test_that_ignores_sigterm_ends_at_its_limit_and_nothing_is_left() {
-    let script = "trap '' TERM; setsid sleep 600 & echo begun; sleep 600";
+    let script = &format!("trap '' TERM; {DETACH} sleep 600 & echo begun; sleep 600");
     let tree = Fixture::node(&[
         ("parallel/test-a.js", script),
         ("pseudo-tty/a.js", script),
