@@ -48,7 +48,7 @@ pub fn debug(
 ) -> Result<ExitStatus, DebuggingError> {
     let run = RunId::random();
     // Without a reaper, only a debugger that leaves processes behind is a nuisance.
-    let guard = ReaperGuard::spawn(reaper, &run, None, TypedKeys::Left);
+    let _guard = ReaperGuard::spawn(reaper, &run, None, TypedKeys::Left);
     let scratch = scratch::path(&run, None);
     let mut scratch_dir = ScratchDir::new(&scratch, 0);
     let recipe = case.recipe.take();
@@ -78,6 +78,5 @@ pub fn debug(
         .map_err(|source| launcher.explain(command.get_program().as_ref(), source))?;
     let status = child.wait().map_err(DebuggingError::Wait);
     scratch::remove(&scratch);
-    drop(guard);
     status
 }
