@@ -34,6 +34,14 @@ fn absolute_paths_name_the_root_the_engine_tests_and_reports() {
     assert_eq!(elsewhere.json("r.json")["test_total"], 1);
 }
 
+#[test]
+fn a_dot_in_the_name_of_an_engine_is_no_extension() {
+    let tree = Tree::v8(&[("a", "")]);
+    tree.stub("out/d8-1.2");
+    tree.run(&["--shell", "out/d8-1.2"])
+        .says(0, &["1 test: 1 passed"]);
+}
+
 #[cfg(windows)]
 #[test]
 fn backslashes_separate_the_parts_of_paths_and_of_names() {

@@ -39,6 +39,16 @@ fn junit_has_each_test() {
 }
 
 #[test]
+fn a_report_may_go_to_the_null_device() {
+    let null = if cfg!(windows) { "NUL" } else { "/dev/null" };
+    for option in ["--junit", "--json-report", "--events"] {
+        tree()
+            .run(&[option, null])
+            .says(1, &["2 tests: 1 passed, 1 failed"]);
+    }
+}
+
+#[test]
 fn tap_has_the_names_of_nodes_runner() {
     let tree = Tree::node(&[("parallel/test-a", "exit 1")]);
     let parts = ["TAP version 13", "not ok 1 parallel/test-a", "exitcode: 1"];
