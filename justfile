@@ -22,6 +22,11 @@ snapshots *filter:
     INSTA_UPDATE=always cargo nextest run --workspace {{filter}}
     git diff -- '*.snap'
 
+# Write the generated reference and the output that the book shows; then read the difference
+documents:
+    UPDATE_DOCUMENTS=1 cargo nextest run --workspace -E 'test(documents::) | binary(book)'
+    git diff -- README.md docs conf
+
 # Run the demo tree, with these options
 demo *options:
     cargo run -- --root tests/demo {{options}}

@@ -1,4 +1,4 @@
-# Scrapes the peerd of this machine, which needs `enabled = true` under [web] in its peerd.toml. See docs/watching.md.
+# Scrapes the peerd of this machine, which needs `enabled = true` under [web] in its peerd.toml. See docs/how-to/monitoring.md.
 # Prometheus needs a copy of the token that it can read:
 #   sudo install -o prometheus -m 600 ~/.local/share/flotilla/data/metrics.token /etc/prometheus/peerd.token
 

@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use flotilla_messages::nearest::{hint, nearest};
 use flotilla_messages::with_bytes_shown;
 use serde::de::DeserializeOwned;
 use toml::{Table, Value};
@@ -151,8 +152,25 @@ pub fn parse<T: DeserializeOwned>(path: &Path, text: &str) -> Result<(T, Table),
     let read = toml::from_str::<T>(text).and_then(|typed| Ok((typed, text.parse()?)));
     read.map_err(|error| ConfigError::Content {
         path: path.to_owned(),
-        detail: error.to_string().trim_end().to_owned(),
+        detail: with_nearest_key(&error),
     })
+}
+
+/// Returns the text of an error. After an unknown key, serde lists all known ones, which are dozens; if one of them is
+/// similar, only that one is named.
+fn with_nearest_key(error: &toml::de::Error) -> String {
+    let text = error.to_string().trim_end().to_owned();
+    let Some((unknown, known)) = error.message().split_once(", expected one of ") else {
+        return text;
+    };
+    let Some(key) = unknown.strip_prefix("unknown field ") else {
+        return text;
+    };
+    let known = known.split(", ").map(|name| name.trim_matches('`'));
+    match nearest(key.trim_matches('`'), known) {
+        None => text,
+        similar => text.replace(error.message(), &format!("{unknown}{}", hint(similar))),
+    }
 }
 
 /// Why the configuration of either program cannot be used. Each variant names the place of the fault.

@@ -49,7 +49,7 @@ pub enum Command {
     /// Let running tests end and restart the daemon, or start it if it is not running.
     #[command(after_help = config::help())]
     Restart(RestartArgs),
-    /// Let running tests of other machines end and start no more, or take tests again.
+    /// Stop taking tests from other machines, or take them again. Tests that are running may end.
     Drain(DrainArgs),
     /// Show the end of the log.
     Log(LogArgs),
@@ -57,7 +57,7 @@ pub enum Command {
     Fingerprint,
     /// Pair this machine with others: run this on each of them at the same time and compare the codes.
     Pair(PairArgs),
-    /// Trust a key and the keys it approves. Asks first if the key was revoked.
+    /// Trust a machine's key, and the keys that this machine approves. Asks first if the key was revoked.
     #[command(alias = "trust")]
     Approve(ApproveArgs),
     /// Stop trusting a key, and block it even if others approve it.
@@ -137,7 +137,7 @@ options! {
     /// `peerd drain`.
     #[derive(Debug, Args)]
     pub struct DrainArgs {
-        /// Whether to drain. A restart also ends it.
+        /// Whether to stop taking tests. After a restart, the daemon takes tests again.
         [harmless] #[arg(value_name = "STATE", default_value = "on")]
         pub state: DrainState,
     }

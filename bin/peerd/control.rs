@@ -92,7 +92,7 @@ fn check_start(home: &Home, settings: &config::Settings, held: Ports) -> Result<
 
 /// Begins or ends draining.
 pub fn drain(home: &Home, on: bool) -> Result<(), CommandError> {
-    let daemon = Online::find(home)?.ok_or(StopError::NotRunning)?;
+    let daemon = Online::find(home)?.ok_or(CommandError::NotRunning)?;
     daemon.ask(async |client| {
         client
             .ask(Question::Drain { on })
@@ -102,7 +102,7 @@ pub fn drain(home: &Home, on: bool) -> Result<(), CommandError> {
     print(if on {
         "peerd is draining: it starts no more tests until `peerd drain off`\n"
     } else {
-        "peerd takes tests\n"
+        "peerd accepts tests again\n"
     })
 }
 

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::outcome::Output;
 
-/// How well tests are confined; a greater value is stricter. docs/security.md says what each one promises.
+/// How well tests are confined; a greater value is stricter. docs/design/security.md says what each one promises.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Extent {
@@ -24,8 +24,8 @@ impl Extent {
         match self {
             Self::Full => None,
             Self::Partial => Some(
-                "confinement is partial: tests can see other processes, and have no unix sockets, no /tmp and no \
-                 loopback of their own",
+                "confinement is partial: tests can see other processes and write to all of the tree, and have no \
+                 unix sockets, no /tmp and no loopback of their own",
             ),
             Self::Off => Some("confinement is off: tests can do whatever their user can"),
         }

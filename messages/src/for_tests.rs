@@ -137,7 +137,11 @@ pub fn processes_in(dir: &Path) -> usize {
 /// If [`NO_SKIPS`] is set: the test fails.
 pub fn skipped(needs: &str) {
     let thread = std::thread::current();
-    let name = thread.name().unwrap_or("a test");
+    skipped_as(thread.name().unwrap_or("a test"), needs);
+}
+
+/// As [`skipped`], for a test whose thread does not have its name.
+pub fn skipped_as(name: &str, needs: &str) {
     assert!(
         std::env::var_os(NO_SKIPS).is_none(),
         "{name}: needs {needs}, and {NO_SKIPS} is set"

@@ -1,4 +1,4 @@
-//! The attacks of the threat table in docs/security.md, against the real binaries. If root runs these tests, the daemons
+//! The attacks of the threat table in docs/design/security.md, against the real binaries. If root runs these tests, the daemons
 //! have another user.
 
 #![cfg(target_os = "linux")]

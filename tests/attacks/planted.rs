@@ -216,7 +216,7 @@ fn a_trees_configuration_sends_no_secrets() {
     let tree = passing();
     tree.file("runner.toml", "env = ['TOKEN']");
     set_mode(&tree, "runner.toml", 0o644);
-    says(&inside(&tree, &["--list"]), 2, &["env sends private data"]);
+    says(&inside(&tree, &["--list"]), 2, &["env sends your files"]);
     set_mode(&tree, "runner.toml", 0o600);
     says(&inside(&tree, &["--list"]), 0, &["sets env = [\"TOKEN\"]"]);
     says(

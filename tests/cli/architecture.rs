@@ -1,4 +1,4 @@
-//! The rules of docs/architecture.md that Cargo cannot enforce.
+//! The rules of docs/design/architecture.md that Cargo cannot enforce.
 
 use std::fs;
 use std::path::Path;

@@ -87,7 +87,7 @@ fn a_test_that_fails_in_one_run_of_five_is_repeated_often_enough() {
     ));
     let lines = [
         "12 of 60 runs failed",
-        "good after 64 runs",
+        "good if the tests pass in 64 runs",
         "    Commit 5\n",
     ];
     says(&bisect(&tree, BUILD, &["--good=main~8", "-j1"]), 0, &lines);
@@ -127,7 +127,7 @@ fn what_cannot_be_bisected_is_refused() {
     says(
         &bisect(&tree, BUILD, &["--good=main"]),
         2,
-        &["is no commit before"],
+        &["is not an ancestor of"],
     );
     says(
         &bisect(&tree, "false", &["--good=main~8"]),

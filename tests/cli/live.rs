@@ -135,7 +135,7 @@ fn a_debugger_gets_the_terminal_and_ctrl_c() {
         "I am a.js",
         "it ended with 5",
         "mjsunit/a (default) ran in the debugger",
-        "there is no verdict",
+        "no result is recorded",
         "code 0",
     ] {
         assert!(text.contains(part), "{part}: {text}");

@@ -18,7 +18,11 @@ fn with_shell(tree: Fixture, script: &str) -> Fixture {
 fn an_unknown_shell_gets_the_verdicts_of_a_known_one_or_skips_with_a_reason() {
     let tree = with_shell(checkout(), "exec $JS \"$1\"");
     let ran = tree.subcommand(&["--shell", "./myjs", "-p", "verbose"]);
-    says(&ran, 1, &["a probe did not find in ", "modules, Intl"]);
+    says(
+        &ran,
+        1,
+        &["a probe did not find these in ", "modules, Intl"],
+    );
     let mut compared = 0;
     // This shell reports an unhandled rejection just like an exception, and in a single file the harness is strict too.
     // No host can mend that, so these tests fail.
@@ -80,7 +84,14 @@ fn a_written_host_is_that_of_the_probe_and_can_be_checked() {
     assert_eq!(list(&["--host", "host.toml"]), list(&[]));
 
     let check = || tree.subcommand(&["host", "check", "./myjs", "--host", "host.toml"]);
-    says(&check(), 0, &["yes  a TypeError is named", "no   modules"]);
+    says(
+        &check(),
+        0,
+        &[
+            "yes  the output names an uncaught TypeError",
+            "no   modules",
+        ],
+    );
     let text = fs::read_to_string(tree.path("host.toml")).unwrap();
     tree.file(
         "host.toml",

@@ -48,7 +48,7 @@ fn three_commands_lead_from_a_repository_to_a_green_run() {
     says(
         &tree.subcommand(&["--write-expectations", "known-failures.txt"]),
         1,
-        &["updated known-failures.txt", "a new run would be green"],
+        &["updated known-failures.txt", "a new run would pass"],
     );
     says(
         &tree.subcommand(&[]),

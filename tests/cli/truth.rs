@@ -125,6 +125,13 @@ fn a_missing_expected_file_hides_no_crash() {
         1,
         &["got FAIL: cannot read the expected output"],
     );
+    tree.file("known.txt", "s/ends FAIL\n");
+    let known = format!("--expectations={}", tree.path("known.txt").display());
+    says(
+        &tree.run(&["s/ends", &known]),
+        1,
+        &["expected FAIL, got FAIL for another reason: cannot read the expected output"],
+    );
 }
 
 #[test]

@@ -143,11 +143,11 @@ fn update_says_whether_a_new_run_would_be_green() {
         1,
         &[
             "Created test/s/prints.out",
-            "would not be green: this does not mend 1 test",
+            "would not pass: this does not mend 1 test",
         ],
     );
     tree.file("test/s/fails.sh", "echo 2");
-    says(&tree.run(&["--update"]), 1, &["A new run would be green."]);
+    says(&tree.run(&["--update"]), 1, &["A new run would pass."]);
     says(&tree.run(&[]), 0, &[]);
 }
 

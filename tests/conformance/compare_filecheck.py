@@ -369,7 +369,7 @@ def compare(args, name, test, output, work):
 
 
 def is_documented_difference(told, why):
-    """Whether one of the two cannot use the test at all, by what each says; see "CHECK lines" in docs/v8.md."""
+    """Whether one of the two cannot use the test at all, by what each says; see "CHECK lines" in docs/reference/v8.md."""
     refused_here = ["cannot be checked: the regular expression", "which is no number", "more steps than are allowed"]
     return "Malformed regex" in told or any(words in why for words in refused_here)
 

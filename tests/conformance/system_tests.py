@@ -52,7 +52,7 @@ class Scenario:
     schedule: bool = False
     # V8's test runs another program, which a fake clock ends. So only the exit code that the test asserts is compared.
     asserted: bool = False
-    # Keys of a run that differ on purpose; docs/v8.md gives the reasons.
+    # Keys of a run that differ on purpose; docs/reference/v8.md gives the reasons.
     differs: tuple = ()
 
 

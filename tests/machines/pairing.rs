@@ -1,4 +1,4 @@
-//! The first hour with several machines, as README and docs/peers.md describe it: two commands on each machine, and one
+//! The first hour with several machines, as README and docs/tutorials/cluster.md describe it: two commands on each machine, and one
 //! confirmation for each pair. Needs root and iproute2; otherwise the tests report that they are skipped.
 
 use std::process::{Child, Command};

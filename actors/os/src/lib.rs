@@ -9,7 +9,7 @@
 //! [`ReadRoot`] and written through a [`WriteRoot`]. Such a path may lead anywhere through a link, and
 //! may end at a pipe or at a file of any size. [`open`], [`read`], [`replace`] and [`create_dirs`] do
 //! the same for one path that the user has named. In other crates, clippy refuses the plain calls
-//! of `std::fs`. docs/security.md has the rule for what lies outside a tree.
+//! of `std::fs`. docs/design/security.md has the rule for what lies outside a tree.
 //!
 //! This is the only crate that may have `unsafe` code. Its functions are sound however they are called.
 

@@ -24,7 +24,7 @@ const PIECE: usize = 16 << 10;
 /// A path leads out of a confined root. Errors of the kind `PermissionDenied` carry it.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "it leaves the tree; if the tree's tests may read what it leads to, pass --inputs {}",
+    "it leaves the tree through a link or '..'; to let the tests read its target, pass --inputs {}",
     untrusted_text(shell_words::word(.target), LONG)
 )]
 pub struct OutsideError {

@@ -74,7 +74,7 @@ impl Gateway for RemoteGateway {
             ""
         };
         Ok(format!(
-            "{} actions at a time; {}{compression}",
+            "{} tests at a time; {}{compression}",
             self.0.jobs,
             server.function.0.as_str_name()
         ))

@@ -42,19 +42,19 @@ pub const SECTIONS: &[Section] = &[
     expecting = "a table"
 )]
 pub struct Settings {
-    /// The Local port.
+    /// How commands on this machine reach the daemon.
     pub local: Local,
-    /// The Work port.
+    /// How this machine runs the tests of others.
     pub work: Work,
-    /// The Status port.
+    /// How daemons tell each other whom they trust.
     pub status: Status,
-    /// Finding peers.
+    /// How daemons find each other.
     pub discovery: Discovery,
     /// The rules of transitive trust.
     pub trust: Trust,
     /// The cluster page, and metrics.
     pub web: Web,
-    /// The log.
+    /// Where the daemon writes its log, and how much.
     pub log: Log,
 }
 

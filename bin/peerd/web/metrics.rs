@@ -178,7 +178,7 @@ fn counters(label: &'static str, values: &[(&str, u64)]) -> ByLabel<Counter> {
     family
 }
 
-/// The table in `docs/watching.md`, made of what a scrape returns.
+/// The table in `docs/reference/metrics.md`, made of what a scrape returns.
 #[cfg(test)]
 pub fn table_of_metrics() -> String {
     let text = text(&crate::peerd::snapshots::cluster("v8"));

@@ -231,6 +231,15 @@ pub fn expectation(report: &TestReport) -> String {
         Some(case) => names(&case.expectation.outcomes),
         None => "PASS".into(),
     };
+    // A test that cannot be judged counts against the run even if it is expected to fail.
+    let is_other_failure = report.outcome == Outcome::Fail
+        && !report.as_expected
+        && (report.case.as_ref()).is_some_and(|case| case.expectation.allows(Outcome::Fail));
+    let other = if is_other_failure {
+        " for another reason"
+    } else {
+        ""
+    };
     let compared = clause(" (", report.comparison(), ")");
     let why = clause(": ", report.why.as_ref(), "");
     let rule = report
@@ -241,7 +250,7 @@ pub fn expectation(report: &TestReport) -> String {
     let doubt = clause("\nDoubtful: ", report.doubt(), "");
     let changed = clause("\nIt ", report.changed.note(), ".");
     format!(
-        "expected {expected}, got {}{compared}{why}{reason}{doubt}{changed}",
+        "expected {expected}, got {}{other}{compared}{why}{reason}{doubt}{changed}",
         report.outcome
     )
 }

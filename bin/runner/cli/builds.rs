@@ -273,13 +273,14 @@ options! {
         /// The build verifies that runs are predictable.
         [harmless] #[arg(long)]
         predictable: bool,
-        /// The build measures coverage with gcov.
+        /// The build measures coverage with gcov. This only selects rules in status files; it does not turn coverage
+        /// on.
         [harmless] #[arg(long)]
         gcov_coverage: bool,
         /// The build is for ARM without VFP3. Also applies to builds with v8_build_config.json.
         [harmless] #[arg(long)]
         pub novfp3: bool,
-        /// Also run tests that status files skip on simulators because they are slow there.
+        /// Also run the tests that status files skip on simulators of other processors, because they are slow there.
         [harmless] #[arg(long, help_heading = heading::SELECTION)]
         pub dont_skip_slow_simulator_tests: bool,
     }

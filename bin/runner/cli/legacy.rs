@@ -10,7 +10,7 @@ options! {
     #[derive(Debug, Default, Args)]
     #[command(next_help_heading = "Compatibility with V8's runners")]
     pub struct Legacy {
-        /// Print how to fetch data that suites lack.
+        /// Print how to fetch the data that suites lack, and then run the tests.
         [harmless] #[arg(long)]
         pub download_data: bool,
         /// Same as --download-data, but run no tests.

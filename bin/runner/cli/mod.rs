@@ -116,9 +116,10 @@ options! {
         [harmless] #[arg(long, help_heading = heading::TREE)]
         pub no_config: bool,
 
-        /// Refuse settings in the tree's runner.toml that choose programs or peers, and read nothing through links
-        /// that leave the tree. Tests still run as you: --sandbox confines them. Without that, do not let Python evaluate V8's tables, and if no test runs, run no command to list
-        /// tests.
+        /// For a tree that you do not trust: refuse the settings in its runner.toml that choose programs or peers, and
+        /// follow no links that leave it. Unless --sandbox is given, do not run the tree's Python either, and for
+        /// --list and --cat do not run its commands that list tests. The tests themselves still run with your rights;
+        /// --sandbox confines them.
         [harmless] #[arg(long, help_heading = heading::TREE)]
         pub untrusted_tree: bool,
 

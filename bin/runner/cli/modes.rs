@@ -32,7 +32,7 @@ options! {
         /// Run each test under tools/run-valgrind.py.
         [program] #[arg(long)]
         valgrind: bool,
-        /// Write sanitizer coverage to this directory.
+        /// Make a build of V8 with sanitizer coverage write its data to this directory, which must exist.
         [program] #[arg(long, value_name = "DIR")]
         sancov_dir: Option<PathBuf>,
         /// Update expected files that differ from what their tests print, and create missing ones.
@@ -148,8 +148,8 @@ options! {
     /// The options that only the command line has, not the configuration file.
     #[derive(Clone, Debug, Default, Args)]
     pub struct Control {
-        /// Repeat the tests until an outcome is unexpected, --total-timeout-sec expires or Ctrl-C is pressed. The
-        /// first unexpected outcome ends the round, unless --max-fail is given.
+        /// Repeat the tests until an outcome is unexpected, --total-timeout-sec expires or Ctrl-C is pressed. The first
+        /// unexpected outcome stops the other tests at once, unless --max-fail is given.
         [harmless]
         #[arg(long, conflicts_with_all = ["list", "list_format", "cat"], help_heading = heading::REPEATS)]
         pub until_fail: bool,
@@ -169,8 +169,8 @@ options! {
         #[arg(long, conflicts_with_all = ["list", "list_format", "cat", "until_fail", "debugger"], help_heading = heading::REPEATS)]
         pub watch: bool,
 
-        /// The change by which --order=likely finds related tests: a revision to compare the working tree with, or
-        /// a file with a unified diff [default: uncommitted changes, else the last commit].
+        /// The change whose related tests should start first with --order=likely: a revision to compare the working
+        /// tree with, or a file with a unified diff [default: uncommitted changes, else the last commit].
         [path] #[arg(long, value_name = "REV|FILE", help_heading = "Execution")]
         pub changes: Option<PathBuf>,
 
@@ -241,7 +241,7 @@ pub enum Flaky {
 pub enum ChangingInputs {
     /// End the run: the exit code is 5.
     Stop,
-    /// Go on, and mark the verdicts of the changed engine.
+    /// Go on, and mark the results that come from the changed engine.
     Allow,
 }
 
@@ -254,16 +254,17 @@ options! {
         [harmless] #[arg(long, value_name = "LIST", allow_hyphen_values = true)]
         pub features: Vec<String>,
 
-        /// Run up to N tests in one process of d8, node or SpiderMonkey, each in a new realm. A test that does not pass there
-        /// runs again in a process of its own [default N: 500].
+        /// Save time by running up to N tests in one process of d8, node or SpiderMonkey, each with a new global
+        /// object. A test that does not pass there runs again in a process of its own [default N: 500].
         [harmless] #[arg(long, value_name = "N", value_parser = count, require_equals = true, num_args = 0..=1, default_missing_value = "500")]
         warm: Option<NonZeroU32>,
 
-        /// Percentage of warm passes to check in a process of their own. One difference ends warm running [default: 1].
+        /// With --warm, the percentage of passing tests to run again in a process of their own. If one of them fails
+        /// there, all further tests get their own process [default: 1].
         [harmless] #[arg(long, value_name = "PERCENT", requires = "warm", value_parser = percentage)]
         warm_check: Option<f64>,
 
-        /// Keep the assembled file of each test in this directory, under the test's name.
+        /// Keep the file that the engine runs for each test, with the harness in front of it, in this directory.
         [path] #[arg(long, value_name = "DIR")]
         pub keep_compiled: Option<PathBuf>,
 

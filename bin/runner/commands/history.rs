@@ -286,10 +286,7 @@ fn line(what: HistoryView, test: &KeptTest) -> String {
         HistoryView::Flaky => {
             let mut reasons = Vec::new();
             if record.flaky > 0 {
-                reasons.push(format!(
-                    "failed, then passed in the same run {}",
-                    times(record.flaky)
-                ));
+                reasons.push(format!("passed only on a retry {}", times(record.flaky)));
             }
             if record.unexplained > 0 {
                 reasons.push(format!(

@@ -48,9 +48,9 @@ table! {
     struct SshTable {
         /// The hosts, each `[USER@]HOST[:PORT][*JOBS]`.
         hosts: Vec<Checked<SshHost>>,
-        /// The program [default: ssh].
+        /// The program to use in place of ssh [default: ssh].
         program: Option<String>,
-        /// More arguments for it.
+        /// More arguments for ssh.
         args: Vec<String>,
         /// Directory on the hosts that keeps the inputs and the program [default: below ~/.cache/flotilla].
         store: Option<String>,
@@ -60,13 +60,13 @@ table! {
 table! {
     /// Workers by Slurm.
     struct SlurmTable {
-        /// Number of pilots; 0 means none.
+        /// Number of Slurm's jobs to start; 0 means none.
         pilots: u16,
         /// More arguments for sbatch.
         args: Vec<String>,
-        /// Address and port at which the runner listens for them [default: any port of all addresses].
+        /// Address and port at which the runner listens for the jobs [default: any port of all addresses].
         listen: Option<Checked<SocketAddr>>,
-        /// HOST:PORT that they connect to, if it is not the same.
+        /// The HOST:PORT to which the jobs connect, if the nodes know this machine by another address than `listen`.
         connect: Option<String>,
         /// Directory that the nodes share with this machine [default: ~/.cache/flotilla].
         directory: Option<PathBuf>,
@@ -80,7 +80,7 @@ table! {
     struct RemoteTable {
         /// `grpc[s]://HOST[:PORT][/INSTANCE]`.
         url: Option<Checked<RemoteUrl>>,
-        /// Number of actions in flight [default: 32].
+        /// Number of tests to give to the server at a time [default: 32].
         jobs: Option<NonZeroU16>,
         /// How the action cache is used [default: off].
         cache: Option<CacheMode>,
@@ -90,7 +90,7 @@ table! {
         ca: Option<PathBuf>,
         /// PEM file with the client's certificate.
         certificate: Option<PathBuf>,
-        /// PEM file with its key [default: the certificate's file].
+        /// PEM file with the key of the client's certificate [default: the certificate's file].
         key: Option<PathBuf>,
         /// Headers for every request.
         headers: BTreeMap<String, String>,
@@ -222,7 +222,7 @@ options! {
         [network] #[arg(long, value_name = "[USER@]HOST[:PORT][*JOBS]", value_delimiter = ',', conflicts_with = "no_network")]
         ssh: Vec<Checked<SshHost>>,
 
-        /// Also run tests on N pilot workers that Slurm starts. They are cancelled when the run ends.
+        /// Also run tests in N jobs of Slurm. Each job, called a pilot, takes tests until the run ends.
         [network] #[arg(long, value_name = "N", conflicts_with = "no_network")]
         slurm: Option<u16>,
 
@@ -230,7 +230,8 @@ options! {
         [program] #[arg(long, value_name = "ARGS", allow_hyphen_values = true, value_parser = words)]
         slurm_args: Vec<SbatchWords>,
 
-        /// Where to listen for the pilots, such as 0.0.0.0:7000 [default: any port of all addresses].
+        /// The address to which the jobs of Slurm connect back, such as 0.0.0.0:7000 [default: any port of all
+        /// addresses].
         [network] #[arg(long, value_name = "ADDR:PORT")]
         slurm_listen: Option<Checked<SocketAddr>>,
 
@@ -248,12 +249,12 @@ options! {
         [network] #[arg(long = "remote", value_name = "grpc[s]://HOST[:PORT][/INSTANCE]", conflicts_with = "no_network")]
         remote_url: Option<Checked<RemoteUrl>>,
 
-        /// Number of actions in flight there [default: 32].
+        /// Number of tests to give to the server of --remote at a time [default: 32].
         [harmless] #[arg(long, value_name = "N")]
         remote_jobs: Option<NonZeroU16>,
 
-        /// Whether a test that has passed there with the same inputs runs again. V8's tests also need a fixed
-        /// --random-seed for that [default: off].
+        /// Whether to skip a test that has already passed on the server of --remote with the same files and command.
+        /// V8's tests also need a fixed --random-seed for that [default: off].
         [network] #[arg(long, value_name = "off|read|on")]
         remote_cache: Option<CacheMode>,
     }

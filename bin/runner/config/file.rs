@@ -126,7 +126,7 @@ fn open(root: &ReadRoot, path: &Path) -> io::Result<Option<(File, Metadata)>> {
 /// A setting that a tree's file may not have.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "{key} {source}; set it on the command line, in the environment or in ~/.config/flotilla/runner.toml"
+    "{key} {source}; if you agree with it, move it to the command line, the environment or ~/.config/flotilla/runner.toml"
 )]
 pub struct RefusedSetting {
     key: String,
@@ -136,9 +136,13 @@ pub struct RefusedSetting {
 /// Why a setting is refused; reads well after its key.
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
-    #[error("is refused with --untrusted-tree and --sandbox (--no-config ignores the file)")]
+    #[error(
+        "is refused in a tree's file under --untrusted-tree or --sandbox (--no-config ignores the file)"
+    )]
     Untrusted,
-    #[error("sends private data to peers, which a tree's file may do only with mode 0600")]
+    #[error(
+        "sends your files to other machines, so a tree's runner.toml may set it only if the file has mode 0600"
+    )]
     NotPrivate,
     #[error("is too long to be shown to you")]
     TooLong,

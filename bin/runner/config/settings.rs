@@ -39,8 +39,8 @@ options! {
         #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
         pub test_root: Option<PathBuf>,
 
-        /// Checkout of test262 whose tests are the suite test262. A project's runner.toml can only name one inside the
-        /// project; that of your own counts for projects without other suites.
+        /// Checkout of test262 to run as the suite test262. A project's runner.toml may only name a checkout inside the
+        /// project. One in your own runner.toml is used for projects that have no other suites.
         [path] #[arg(long, value_name = "DIR", help_heading = heading::TREE)]
         #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
         pub test262: Option<PathBuf>,
@@ -55,8 +55,9 @@ options! {
         [program] #[arg(long, value_name = "builtin|PATH", help_heading = heading::TREE)]
         pub shell: Option<String>,
 
-        /// For test262 and Node.js: the kind of shell (see runner host list), or a host file [default: by the shell's
-        /// name, else by a probe].
+        /// For test262 and Node.js: how to run tests on the engine. This is the name of a known kind of engine (see
+        /// runner host list), or a host file that describes one. It does not name a machine [default: by the engine's
+        /// name, else by trying it out].
         [program] #[arg(long, value_name = "KIND|FILE", help_heading = heading::TREE)]
         pub host: Option<String>,
 
@@ -65,7 +66,8 @@ options! {
         #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
         pub shell_dir: Option<PathBuf>,
 
-        /// Variants to run, by name or alias, separated by commas [default: dev].
+        /// Variants to run, separated by commas. A variant is a set of flags for the engine, such as stress; dev and
+        /// exhaustive stand for several variants [default: dev].
         [harmless, clears "no-variants" "exhaustive-variants"]
         #[arg(long, value_name = "LIST", help_heading = heading::SELECTION)]
         pub variants: Option<String>,
@@ -88,12 +90,12 @@ options! {
         [harmless] #[arg(long, value_name = "run|skip|dontcare", help_heading = heading::SELECTION)]
         pub pass_fail_tests: Option<Filter>,
 
-        /// Also run tests that status files skip.
+        /// Also run the tests that are skipped by status files, skip lists or expectations.
         [harmless] #[arg(long, help_heading = heading::SELECTION)]
         pub run_skipped: bool,
 
-        /// What to do if programs of a group's suites are not built. These suites are skipped in any case [default:
-        /// fail].
+        /// What to do if a group such as 'default' has suites whose programs are not built. These suites are skipped in
+        /// any case [default: fail].
         [harmless] #[arg(long, value_name = "fail|skip", help_heading = heading::SELECTION)]
         pub missing: Option<OnMissing>,
 
@@ -128,7 +130,8 @@ options! {
         #[arg(long, value_name = "N", allow_negative_numbers = true, help_heading = "Execution")]
         pub random_seed: Option<i32>,
 
-        /// Time limit for each test in seconds, before the factors for modes and variants [default: 60; Node.js: 120].
+        /// Time limit for each test in seconds. Slow tests, slow builds and some variants get a multiple of it
+        /// [default: 60; Node.js: 120].
         [harmless]
         #[arg(short, long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=1_000_000), help_heading = "Execution")]
         pub timeout: Option<u32>,
@@ -218,7 +221,8 @@ options! {
         [harmless] #[arg(long, help_heading = "Execution")]
         pub sandbox: bool,
 
-        /// Run tests on peers, too, and report why if that is not possible [default on Linux, if peerd is running].
+        /// Also run tests on peers, the machines with peerd that trust this one. If that is not possible, say why
+        /// [default on Linux, if peerd is running].
         [network, clears "no-network"]
         #[arg(long, overrides_with = "no_network", help_heading = heading::OTHER_MACHINES)]
         pub network: bool,
@@ -234,7 +238,7 @@ options! {
         #[arg(long, value_name = "HOST[:PORT]", help_heading = heading::OTHER_MACHINES)]
         pub peer: Vec<String>,
 
-        /// Number of tests to run in parallel on this machine; 0 runs all tests on peers [default: as -j].
+        /// Number of tests to run in parallel on this machine; 0 runs all tests on other machines [default: as -j].
         [network] #[arg(long, value_name = "N", help_heading = heading::OTHER_MACHINES)]
         pub local_jobs: Option<usize>,
 
@@ -243,13 +247,14 @@ options! {
         [network] #[arg(long, value_name = "SECONDS", help_heading = heading::OTHER_MACHINES)]
         pub network_min_seconds: Option<u32>,
 
-        /// Give up a peer that makes no progress for this many seconds beyond the time limits of its tests [default:
-        /// 120].
+        /// Stop using a peer if it makes no progress for this many seconds beyond the time limits of its tests
+        /// [default: 120].
         [harmless]
         #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=1_000_000), help_heading = heading::OTHER_MACHINES)]
         pub peer_timeout: Option<u32>,
 
-        /// If peers keep dying under a test, run it alone up to N times before it is an infrastructure error [default: 3].
+        /// If peers repeatedly go down while they run a test, try that test alone on a peer up to N times. After that,
+        /// it is reported as an infrastructure error [default: 3].
         [harmless] #[arg(long, value_name = "N", help_heading = heading::OTHER_MACHINES)]
         pub infra_retries: Option<u32>,
 
@@ -257,12 +262,13 @@ options! {
         [harmless] #[arg(long, value_name = "SECONDS", help_heading = heading::OTHER_MACHINES)]
         pub infra_wait: Option<u32>,
 
-        /// Which unexpected results of peers to confirm on this machine before they count [default: auto].
+        /// Which tests to run again on this machine if they have an unexpected outcome on a peer. The outcome here then
+        /// counts [default: auto].
         [network] #[arg(long, value_name = "auto|all|off", help_heading = heading::OTHER_MACHINES)]
         pub confirm_failures: Option<Confirm>,
 
-        /// Also send this file or directory of the tree to peers. If it is outside, let the tree's links lead to
-        /// it, and let tests in the sandbox read it. Can be repeated.
+        /// A further file or directory that the tests need. It is sent to peers, and tests in the sandbox can read it.
+        /// If it is outside the tree, the tree's links may lead to it. Can be repeated.
         [secret, append] #[arg(long, value_name = "PATH", help_heading = heading::OTHER_MACHINES)]
         #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Vec<PathBuf>"))]
         pub inputs: Vec<PathBuf>,
@@ -279,7 +285,7 @@ options! {
         [harmless, clears "no-quiet"] #[arg(long, overrides_with = "no_quiet", help_heading = heading::OUTPUT)]
         pub quiet: bool,
 
-        /// Print the usual output even if a variable is set at which V8's own runner turns quiet (V8 15.6).
+        /// Print the usual output, even if an environment variable is set that makes the runner of V8 15.6 quiet.
         [harmless, clears "quiet"] #[arg(long, help_heading = heading::OUTPUT)]
         pub no_quiet: bool,
 
@@ -314,7 +320,8 @@ options! {
         #[serde(alias = "json-test-results", with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
         pub json_report: Option<PathBuf>,
 
-        /// Write a list of the tests that did not pass to this file, for --expectations.
+        /// Write a list of the tests that did not pass to this file, for --expectations. If the run reads this file,
+        /// update it.
         [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
         pub write_expectations: Option<PathBuf>,
@@ -337,7 +344,8 @@ options! {
         [harmless] #[arg(long, help_heading = heading::REPORTS)]
         pub no_github: bool,
 
-        /// Run serial tests side by side, each in a network namespace of its own. One that fails runs again alone.
+        /// Run the tests that must otherwise run one at a time in parallel, each with a private network. A test that
+        /// fails there runs again alone.
         [harmless] #[arg(long, help_heading = "Node.js")]
         pub isolate_network: bool,
 

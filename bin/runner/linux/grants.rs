@@ -1,4 +1,4 @@
-//! The rule for what tests on peers and in the sandbox get from outside the tree. docs/security.md has the same rule for
+//! The rule for what tests on peers and in the sandbox get from outside the tree. docs/design/security.md has the same rule for
 //! users.
 //!
 //! - What the user names may lie anywhere.

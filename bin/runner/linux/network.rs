@@ -191,7 +191,7 @@ impl Network {
         if let Some(why) = &self.why_no_daemons
             && !why.is_expected
         {
-            notice!("runner: paired machines are not used: {why}");
+            notice!("runner: peers are not used: {why}");
         }
         if let Some(why) = self
             .why_not

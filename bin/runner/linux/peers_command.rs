@@ -122,7 +122,7 @@ async fn ask(target: Target, peers: Rc<PeersOptions>, launchers: Rc<Launchers>) 
         Reach::Port(address) => {
             let keys = key.map_or_else(|| peers.trusted.clone(), |key| vec![key]);
             let later = |text: String| match peers.after.map(|after| after.as_secs()) {
-                None => format!("{text}; joins if the run is long enough to gain"),
+                None => format!("{text}; used if that saves time"),
                 Some(0) => text,
                 Some(seconds) => format!("{text}; joins after {seconds} s (--network-min-seconds)"),
             };
@@ -163,7 +163,7 @@ fn table(rows: &[ExecutorRow]) -> String {
         .unwrap_or_default();
     let line = |name: &str, by: &str, used: &str, text: &str| {
         format!(
-            "{name}{}  {by:6}  {used:4}  {text}\n",
+            "{name}{}  {by:7}  {used:4}  {text}\n",
             " ".repeat(width.saturating_sub(name.width()))
         )
     };
@@ -171,7 +171,7 @@ fn table(rows: &[ExecutorRow]) -> String {
         let used = if row.is_used { "yes" } else { "no" };
         line(&row.name, row.by, used, &row.details)
     });
-    [line("EXECUTOR", "BY", "USED", "DETAILS")]
+    [line("MACHINE", "THROUGH", "USED", "DETAILS")]
         .into_iter()
         .chain(lines)
         .collect()

@@ -131,7 +131,7 @@ pub fn run(
     let builtin = helper_process::shell_command(&program);
     let reaper = helper_process::reaper_command(&program);
     let status = debug(debugger, case, &launcher, &builtin, &reaper)?;
-    let line = format!("{name} ran in the debugger ({status}); there is no verdict.");
+    let line = format!("{name} ran in the debugger ({status}); no result is recorded.");
     Console::monochrome().line(&line);
     Ok(ExitCode::Success)
 }

@@ -283,7 +283,7 @@ impl Session<'_> {
             // Between two runs, a signal must leave the reports of the last one as they are.
             signals.disarm();
             let mut console = Console::monochrome();
-            console.line("Waiting for the engine or a test to change; Ctrl-C ends.");
+            console.line("Waiting for the engine or a test to change. Press Ctrl-C to stop.");
             let mut watched = self.watched.borrow_mut();
             match watched.wait_for_change(signals) {
                 Ok(file) => {
@@ -598,7 +598,7 @@ fn all_match(
     tree.check_any_left(&|id| names.allow_id(tree, id))?;
     match without_variant {
         Some(name) => Err(AppError::Unmatched(format!(
-            "no test matches '{name}': it does not run in this variant"
+            "no test matches '{name}': it does not run in this variant, or --variants does not select that"
         ))),
         None => Ok(()),
     }

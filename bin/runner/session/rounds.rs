@@ -71,7 +71,12 @@ pub fn only_last(
         );
     }
     let count = |ids: &[String]| ids.iter().filter(is_present).count();
-    Console::monochrome().line(&rerunning(count(&last.failed), count(&last.unrun))?);
+    let when = if last.is_recorded {
+        "in that run"
+    } else {
+        "last time"
+    };
+    Console::monochrome().line(&rerunning(count(&last.failed), count(&last.unrun), when)?);
     let keys = last.keys();
     let runs = move |entry: &Entry| keys.contains(&entry.history_key);
     Some(Arc::new(SelectedCases {
@@ -152,6 +157,7 @@ pub fn in_tree(last: &LastRun, tree: &Products) -> LastRun {
     LastRun {
         unrun: Vec::from_iter(&unrun - &failed),
         failed: Vec::from_iter(failed),
+        is_recorded: true,
         ..LastRun::default()
     }
 }
@@ -214,21 +220,21 @@ pub fn failed_in(mut reader: RunReader) -> Result<LastRun, AppError> {
     Ok(last)
 }
 
-/// Says what `--rerun-failed` runs; `None` if that is nothing.
-fn rerunning(failed: usize, unrun: usize) -> Option<String> {
+/// Says what `--rerun-failed` runs; `None` if that is nothing. `when` names the earlier run, such as "last time".
+fn rerunning(failed: usize, unrun: usize, when: &str) -> Option<String> {
     let again = match failed {
         0 => None,
-        1 => Some("Rerunning 1 test that failed or was flaky last time".to_owned()),
+        1 => Some(format!("Rerunning 1 test that failed or was flaky {when}")),
         _ => Some(format!(
-            "Rerunning {failed} tests that failed or were flaky last time"
+            "Rerunning {failed} tests that failed or were flaky {when}"
         )),
     };
     match (again, unrun) {
         (None, 0) => None,
         (Some(again), 0) => Some(format!("{again}.")),
         (Some(again), _) => Some(format!("{again}, and {unrun} that did not run.")),
-        (None, 1) => Some("Running 1 test that did not run last time.".to_owned()),
-        (None, _) => Some(format!("Running {unrun} tests that did not run last time.")),
+        (None, 1) => Some(format!("Running 1 test that did not run {when}.")),
+        (None, _) => Some(format!("Running {unrun} tests that did not run {when}.")),
     }
 }
 
@@ -340,9 +346,12 @@ mod tests {
             (0, 1, "Running 1 test that did not run last time."),
             (0, 9, "Running 9 tests that did not run last time."),
         ] {
-            assert_eq!(rerunning(failed, unrun).as_deref(), Some(expected));
+            assert_eq!(
+                rerunning(failed, unrun, "last time").as_deref(),
+                Some(expected)
+            );
         }
-        assert_eq!(rerunning(0, 0), None);
+        assert_eq!(rerunning(0, 0, "last time"), None);
     }
 
     #[test]

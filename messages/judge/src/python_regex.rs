@@ -1,7 +1,7 @@
 //! Regular expressions that were written for Python's `re`: those of V8's CHECK lines, and Node's patterns for paths.
 //!
 //! The crate `fancy-regex` has nearly the same syntax, with back references and look-around. A small translation covers
-//! the places where it would silently read a pattern otherwise. docs/v8.md lists what still differs.
+//! the places where it would silently read a pattern otherwise. docs/reference/v8.md lists what still differs.
 
 use fancy_regex::{Captures, CompileError, ParseError, Regex, RegexBuilder, RegexInput};
 
@@ -291,7 +291,7 @@ mod tests {
         assert_eq!(unclosed.to_string(), "missing ), unterminated subpattern");
     }
 
-    /// docs/v8.md names these.
+    /// docs/reference/v8.md names these.
     #[test]
     fn rare_syntax_is_refused_and_not_misread() {
         for pattern in [r"\N{BULLET}", r"\141", r"(?a)\d", r"(?=a)*a"] {

@@ -15,23 +15,23 @@ use crate::expectations::table::{Expect, OneOrMany};
 pub struct SuiteToml {
     /// How the tests are found.
     pub kind: RawKind,
-    /// files: patterns of test files, relative to `dir`, as in .gitignore.
+    /// For kind = "files": patterns of test files, relative to `dir`, as in .gitignore.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     pub files: Option<OneOrMany>,
-    /// files: patterns of files that are not tests.
+    /// For kind = "files": patterns of files that are not tests.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     pub exclude: Option<OneOrMany>,
-    /// files: test names keep the file extension.
+    /// For kind = "files": whether the names of tests keep the file's extension.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "bool"))]
     pub keep_extensions: Option<Spanned<bool>>,
-    /// gtest: the GoogleTest binary.
+    /// For kind = "gtest": the GoogleTest binary.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "String"))]
     pub program: Option<Spanned<String>>,
-    /// list: the command that prints the names of the tests, one per line.
+    /// For kind = "list": the command that prints the names of the tests, one per line.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     pub list: Option<OneOrMany>,
@@ -57,7 +57,7 @@ pub struct SuiteToml {
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "f64"))]
     pub timeout: Option<Spanned<f64>>,
-    /// Factor on the time limit of tests; greater than 0.
+    /// Factor on the time limit of tests; greater than 0 [default: 1].
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "f64"))]
     pub timeout_factor: Option<Spanned<f64>>,
@@ -65,7 +65,7 @@ pub struct SuiteToml {
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     pub setup: Option<OneOrMany>,
-    /// Time limit of each setup command, in seconds.
+    /// Time limit of each setup command, in seconds [default: 300].
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "f64"))]
     pub setup_timeout: Option<Spanned<f64>>,
@@ -76,7 +76,7 @@ pub struct SuiteToml {
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "Vec<String>"))]
     pub inputs: Vec<Spanned<String>>,
-    /// files: the start of comments that can be directives, such as `//`.
+    /// For kind = "files": the start of comments that can be directives, such as `//`.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "String"))]
     pub directives: Option<Spanned<String>>,
@@ -107,15 +107,15 @@ pub enum RawKind {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct RawJudge {
-    /// The exit code of passing tests: a number, `failure` (any but 0) or `any`.
+    /// The exit code of passing tests: a number, `failure` (any but 0) or `any` [default: 0].
     #[cfg_attr(test, schemars(with = "RawExit"))]
     pub exit_code: Option<RawExit>,
     /// The file with the expected output, such as `{dir}/{name}.out`.
     #[cfg_attr(test, schemars(with = "String"))]
     pub expected: Option<Spanned<String>>,
-    /// How to compare the output with this file.
+    /// How to compare the output with the file of `expected` [default: lines].
     pub compare: RawCompare,
-    /// Which stream to compare.
+    /// Which stream to compare with the file of `expected` [default: stdout].
     pub stream: RawStream,
     /// Regular expressions that standard output must match.
     pub stdout: OneOrMany,
@@ -125,7 +125,7 @@ pub struct RawJudge {
     pub stderr: OneOrMany,
     /// Regular expressions that standard error must not match.
     pub stderr_not: OneOrMany,
-    /// files: sources have the frontmatter of test262.
+    /// For kind = "files": whether the tests have the frontmatter of test262.
     #[cfg_attr(test, schemars(with = "bool"))]
     pub test262: Option<Spanned<bool>>,
     /// Tests with this exit code count as skipped.
@@ -138,7 +138,7 @@ pub struct RawJudge {
     /// Regular expressions that find the reason of a failure in the output, with the groups `message`, `file` and
     /// `line`. They change no verdict.
     pub reasons: OneOrMany,
-    /// What happens if a test leaves processes behind.
+    /// What happens if a test leaves processes behind [default: report].
     pub leak: RawLeak,
 }
 

@@ -1,5 +1,5 @@
 //! Custom suites: a `suite.toml` in a directory describes which tests there are, what runs them and
-//! how they are judged. `docs/suites.md` is the manual for authors of suites.
+//! how they are judged. `docs/reference/suite-toml.md` is the manual for authors of suites.
 //!
 //! The file is read into a checked [`Config`], whose commands and paths are [templates](template)
 //! with `{placeholders}`. Opening the suite finds its tests, on disk or by asking a program. The

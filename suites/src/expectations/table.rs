@@ -19,7 +19,7 @@ use super::reader::Reading;
 use super::skips::{feature_entry, line_finder};
 use crate::syntax::python::{Diagnostic, Problem, parse};
 
-/// An `[[expect]]` table. It needs one of the keys besides `tests`, `when` and `reason`, or its tests are expected to fail.
+/// An `[[expect]]` table. If it has only `tests`, `when` and `reason`, its tests are expected to fail.
 #[derive(Clone, Debug, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]

@@ -341,13 +341,13 @@ pub struct Engine {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Bound {
     /// Coverage is collected in a directory of this machine.
-    #[error("--sancov-dir is for this machine")]
+    #[error("--sancov-dir names a directory on this machine")]
     Coverage,
     /// The words before the command name programs of this machine.
-    #[error("--command-prefix is for this machine")]
+    #[error("--command-prefix names a program on this machine")]
     Prefix,
     /// The words around the command name programs of this machine.
-    #[error("--special-command is for this machine")]
+    #[error("--special-command names a program on this machine")]
     SpecialCommand,
     /// A suite talks to other machines, which peers do not allow by default.
     #[error("the suite {0} needs the network")]

@@ -398,7 +398,7 @@ impl Explained<'_> {
             false if asked.iter().any(|one| one.name == variant) => {
                 "this build runs only the default variant"
             }
-            false => "not selected (--variants)",
+            false => "not selected by --variants",
         })
     }
 }

@@ -69,7 +69,7 @@ pub const OWN_ERROR: HostCheck = passes(
     "throw new Test262Error('on purpose'); // no RangeError: here",
 );
 pub const ENGINE_ERROR: HostCheck = passes(
-    "a TypeError is named",
+    "the output names an uncaught TypeError",
     "negative: {phase: runtime, type: TypeError}",
     "null.property; // no RangeError: here",
 );
@@ -79,7 +79,7 @@ pub const SYNTAX_ERROR: HostCheck = passes(
     "var = ; // no RangeError: here",
 );
 pub const REJECTION: HostCheck = passes(
-    "an unhandled rejection is no error",
+    "an unhandled promise rejection does not fail a test",
     "",
     "Promise.reject(1);",
 );
@@ -103,7 +103,7 @@ pub const ALL: &[HostCheck] = &[
     ENGINE_ERROR,
     SYNTAX_ERROR,
     fails(
-        "a thrown SyntaxError is told from the parser's",
+        "a thrown SyntaxError can be told apart from one of the parser",
         PARSE,
         "throw new SyntaxError('late');",
     ),

@@ -365,10 +365,16 @@ impl Host {
         }
         let lacks = |flag| matter.has_flag(flag) && !self.flags.contains_key(flag);
         if lacks("CanBlockIsFalse") && self.can_block {
-            return Some(("its agents may block (CanBlockIsFalse)", None));
+            return Some((
+                "it allows Atomics.wait in its main thread (CanBlockIsFalse)",
+                None,
+            ));
         }
         if lacks("CanBlockIsTrue") && !self.can_block {
-            return Some(("its main agent may not block (CanBlockIsTrue)", None));
+            return Some((
+                "it does not allow Atomics.wait in its main thread (CanBlockIsTrue)",
+                None,
+            ));
         }
         let any = |wanted: &[String], own: &[String]| wanted.iter().any(|word| own.contains(word));
         let mentions = |text: &String| memchr::memmem::find(source, text.as_bytes()).is_some();

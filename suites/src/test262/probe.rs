@@ -81,7 +81,7 @@ pub fn host_of(run: &RunFacts) -> Result<(Host, Option<String>), HostError> {
         Finding::Drafted(draft) => {
             let lacks = draft.lacks();
             let note = (!lacks.is_empty()).then(|| {
-                format!("tests are skipped that need what a probe did not find in {shell}: {}; 'runner host init' writes that down", lacks.join(", "))
+                format!("a probe did not find these in {shell}, so tests that need them are skipped: {}; 'runner host init' saves this in a file that you can edit", lacks.join(", "))
             });
             Ok((draft.host()?, note))
         }

@@ -205,6 +205,12 @@ fn shards_of_different_runs_are_not_merged() {
             &format!("the {what} differ"),
         );
     }
-    runner(&tree, "mjsunit/passes", 0);
-    printed(&runner(&tree, "runs merge last", 2), "at least two runs");
+}
+
+#[test]
+fn a_single_shard_can_be_merged() {
+    let tree = Fixture::with(&[("passes", ""), ("fails", "exit 1")]);
+    runner(&tree, "--shard 1/1 --events only.ndjson", 1);
+    runner(&tree, "runs merge only.ndjson", 0);
+    printed(&runner(&tree, "runs replay", 1), "1 passed, 1 failed");
 }

@@ -21,7 +21,7 @@ fn errors_in_the_file_have_a_position_and_show_the_line() {
     for (text, parts) in [
         (
             "[work]\njobz = 3\n",
-            ["line 2, column 1", "jobz = 3", "unknown field"],
+            ["line 2, column 1", "jobz = 3", "did you mean 'jobs'?"],
         ),
         (
             "[work]\njobs = \"many\"\n",

@@ -104,7 +104,7 @@ async fn the_log_names_the_first_tests_that_cannot_be_started_and_why() {
         client.endings(1).await;
     }
     client.done().await;
-    until("the job is over", || peer.log().contains("12 did not"));
+    until("the job is over", || peer.log().contains("12 were not run"));
     let log = peer.log();
     let lines: Vec<_> = log
         .lines()

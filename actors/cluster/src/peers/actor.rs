@@ -466,7 +466,7 @@ impl Actor for Peers {
             }
             None => {
                 self.all_idle(
-                    "the run was too short to gain from it (--network-min-seconds 0 asks peers at once)",
+                    "the run was so short that it would have saved no time (--network-min-seconds 0 asks peers at once)",
                 );
                 self.estimate(reactor_now(), None, context);
             }

@@ -1,4 +1,4 @@
-//! Which peers a daemon dials if it cannot link to all. `docs/mesh.md` has the reasons.
+//! Which peers a daemon dials if it cannot link to all. `docs/design/mesh.md` has the reasons.
 //!
 //! There is one kind of link: whatever a peer is dialled for, it becomes a neighbour, and the Status port closes the
 //! oldest link. A daemon with few peers uses this only for those that have no room for it.

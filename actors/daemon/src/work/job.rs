@@ -397,7 +397,7 @@ impl CoreActor for WorkSession {
                 let done = self.core.done();
                 log::info!(
                     target: "work",
-                    "finished the job of {}: {:?}; {} tests ran, {} of them with unexpected results, {} did not, in {:.1} s",
+                    "finished the job of {}: {:?}; {} tests ran, {} of them with unexpected results, and {} were not run; it took {:.1} s",
                     self.client.key, untrusted_text(reason, LONG), done.ran, done.unexpected, done.others, self.since.elapsed().as_secs_f32()
                 );
                 self.end(context);

@@ -9,7 +9,7 @@
 //! if at most 20 peers are known. A datagram that is not newer than the newest one of its key is a replay.
 //!
 //! Limits: The table is bounded. A flood of new identities displaces unproven ones, the longest silent first. It can
-//! lengthen this machine's interval to 300 s and delay dials of strangers, nothing more. Every announcement contains its
+//! delay dials of strangers, nothing more. Every announcement contains its
 //! interval, so no peer counts as gone because others know fewer peers than it does.
 
 use std::collections::BTreeMap;

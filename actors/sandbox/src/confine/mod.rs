@@ -1,4 +1,4 @@
-//! Confines a [job process](super::job_process), and with it every test that it starts. docs/security.md has the promise.
+//! Confines a [job process](super::job_process), and with it every test that it starts. docs/design/security.md has the promise.
 //!
 //! Each step applies to the calling thread and its descendants, and cannot be undone. So the steps run while the
 //! process has one thread, and the process ends with its job.

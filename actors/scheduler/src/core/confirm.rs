@@ -218,8 +218,9 @@ impl SchedulerCore {
         let differences = reliability.differences;
         self.update_doubt(peer);
         if differences >= MAX_DIFFERENCES {
-            let why =
-                format!("{differences} tests that failed or were skipped there did neither here");
+            let why = format!(
+                "{differences} tests failed or were skipped there, but not on this machine"
+            );
             self.quarantine(peer, &why, effects);
         }
     }

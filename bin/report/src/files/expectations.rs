@@ -188,7 +188,7 @@ impl Expectations {
             counted(tests.count(), "test")
         };
         let outlook = if self.is_overridden {
-            "may not be green, as later files of --expectations override this one".into()
+            "may not pass, as later files of --expectations override this one".into()
         } else {
             outlook(end, self.skipped_by_list.get())
         };

@@ -243,16 +243,16 @@ impl ReportFiles {
 fn outlook(end: &RunEnd, unmended: u64) -> String {
     if unmended > 0 {
         format!(
-            "would not be green: this does not mend {}",
+            "would not pass: this does not mend {}",
             counted(unmended, "test")
         )
     } else if let Some(gaps) = end.conclusion().incomplete_because() {
         format!(
-            "may not be green, as this one is incomplete: {}",
+            "may not pass, as this one is incomplete: {}",
             on_one_line(&gaps)
         )
     } else {
-        "would be green".into()
+        "would pass".into()
     }
 }
 

@@ -326,13 +326,8 @@ fn check_shards(parts: &[RunReader]) -> Result<(), RecordError> {
     )))
 }
 
-/// Fails unless there are several parts, which tested the same thing: the result is labelled like the first one.
+/// Fails unless the parts tested the same thing: the result is labelled like the first one.
 fn check_alike(parts: &[RunReader]) -> Result<(), RecordError> {
-    if parts.len() < 2 {
-        return Err(RecordError::Merge(
-            "at least two runs are needed; 'runner runs import' adds a single one".into(),
-        ));
-    }
     let same = |what: &str, of: &dyn Fn(&RunReader) -> Option<String>| {
         // A run that could not begin has neither a configuration nor variants.
         let mut known = parts

@@ -1,4 +1,4 @@
-//! The event log of a run, and *records*: logs that are kept beside the history. docs/events.md describes the format.
+//! The event log of a run, and *records*: logs that are kept beside the history. docs/reference/events.md describes the format.
 //!
 //! During a run, a [`LogWriter`] has an [`Encoder`] turn each event into a line without [`Secrets`], and writes it to the
 //! file of `--events` and to a record in the tree's [`RecordStore`]. Later, a [`RunReader`] turns the lines into the same

@@ -1,4 +1,4 @@
-//! What `runner why` and `--explain` say. docs/why.md describes the answers, whose types `--json` prints.
+//! What `runner why` and `--explain` say. docs/how-to/why.md describes the answers, whose types `--json` prints.
 //!
 //! An answer is a fold over the events of a run: [`finding`] gathers all about one test, [`trail`] where it went,
 //! what its time went into, and what each machine did. This file puts them together with what the tree says

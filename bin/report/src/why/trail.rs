@@ -186,7 +186,7 @@ impl fmt::Display for TimeSpent {
             ("listed", self.listed),
             ("inputs sent", self.inputs),
             ("waiting", self.waiting),
-            ("earlier placements", self.earlier_placements),
+            ("earlier tries", self.earlier_placements),
             ("queued", self.queued),
             ("sent", self.sent),
             ("run", self.run),

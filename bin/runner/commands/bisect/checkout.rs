@@ -263,7 +263,9 @@ impl Checkout {
         if self.has_begun {
             self.discard_changes()?;
             self.git(["bisect", "reset"])?;
-            say("\nThe working tree is restored. The build is still that of another commit.");
+            say(
+                "\nThe working tree is restored. Build again, because the current build is from another commit.",
+            );
         }
         Ok(())
     }

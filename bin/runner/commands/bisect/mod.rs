@@ -86,7 +86,7 @@ pub enum BisectError {
     InTheWay(String),
     #[error("invalid --good: there is no revision '{0}'")]
     NoRevision(String),
-    #[error("invalid --good: '{0}' is no commit before the one that is checked out")]
+    #[error("invalid --good: '{0}' is not an ancestor of the commit that is checked out")]
     NoAncestor(String),
     #[error("cannot test the commit that is checked out: {0}")]
     Untestable(String),
@@ -233,7 +233,10 @@ impl Bisection {
 
     /// Finds out which tests fail at the commit that is checked out, and how often.
     fn measure(&mut self) -> Result<FailureRate, BisectError> {
-        say(&format!("Measuring at {}", self.checkout.describe()?));
+        say(&format!(
+            "Measuring how often the tests fail at {}",
+            self.checkout.describe()?
+        ));
         if let Some(problem) = self.build()? {
             return Err(BisectError::Untestable(problem));
         }
@@ -283,7 +286,7 @@ impl Bisection {
         for commit in candidates {
             let runs = rate.runs_per_commit(self.checkout.commits_since(&commit)?);
             say(&format!(
-                "A commit is good after {}; checking the good one.",
+                "A commit counts as good if the tests pass in {}. Checking the good commit first.",
                 counted(runs, "run")
             ));
             self.checkout.begin_at(&commit)?;

@@ -132,7 +132,7 @@ options! {
 options! {
     #[derive(Debug, Args)]
     struct MergeArgs {
-        /// Two or more runs of the same commit and configuration, with no test in common.
+        /// Runs of the same commit and configuration, with no test in common.
         [path] #[arg(value_name = "RUN", required = true)]
         runs: Vec<RunRef>,
     }

@@ -1,4 +1,4 @@
-//! How a test differs between `runner` and the tree's own runner, and which differences docs/v8.md and docs/node.md list as
+//! How a test differs between `runner` and the tree's own runner, and which differences docs/reference/v8.md and docs/reference/node.md list as
 //! intended. Each rule for those is as narrow as its line there, so that it hides no fault.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -59,7 +59,7 @@ fn skipped_by_a_variant() {
     says(
         &tree,
         &["mjsunit/b (future)"],
-        &["not in future: not selected (--variants)"],
+        &["not in future: not selected by --variants"],
     );
 }
 

@@ -169,7 +169,7 @@ fn a_peer_that_differs_three_times_gets_no_more() {
     }
     assert_eq!(
         last.notices(),
-        ["bob gets no more tests: 3 tests that failed or were skipped there did neither here"]
+        ["bob gets no more tests: 3 tests failed or were skipped there, but not on this machine"]
     );
     assert!(last.contains(&stop_order(BOB, true)));
     // Bob's test runs here, and Bob's later result does not count.

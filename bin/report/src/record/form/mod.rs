@@ -328,7 +328,7 @@ pub const MAX_LINE_BYTES: usize = 64 << 20;
 /// The maximum number of values in a line. An empty string takes three bytes there, and dozens in memory.
 const MAX_VALUES: usize = 500_000;
 
-/// One line of the event log of a run. docs/events.md has the rules for readers.
+/// One line of the event log of a run. docs/reference/events.md has the rules for readers.
 #[derive(Clone, Debug, Serialize)]
 #[cfg_attr(feature = "schemas", derive(schemars::JsonSchema))]
 pub struct EventLine {

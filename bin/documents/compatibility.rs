@@ -1,0 +1,103 @@
+//! Checks that no name of a released version has gone, as docs/reference/compatibility.md promises.
+//!
+//! `tests/released/VERSION/names.txt` lists the options, the keys of settings files and the fields of events of a version.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use clap::{Command, CommandFactory};
+use serde_json::Value;
+
+use super::{agrees, stored_schema};
+use crate::{peerd, runner};
+
+#[test]
+fn every_name_of_a_released_version_still_exists() {
+    let mut names = BTreeSet::new();
+    add_command(&mut names, "runner", &runner::commands::whole(), &[]);
+    add_command(&mut names, "peerd", &peerd::cli::PeerdCli::command(), &[]);
+    for file in ["runner", "peerd", "suite", "events"] {
+        let schema = stored_schema(file);
+        add_keys(&mut names, &format!("{file}:"), &schema, &schema, &[]);
+    }
+
+    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
+    for version in std::fs::read_dir(released).unwrap() {
+        let file = version.unwrap().path().join("names.txt");
+        // The list of a version is written once, when its directory is new.
+        agrees(file.to_str().unwrap(), |stored| match stored {
+            "" => names.iter().map(|name| format!("{name}\n")).collect(),
+            _ => stored.to_owned(),
+        });
+        let stored = std::fs::read_to_string(&file).unwrap();
+        let gone: Vec<&str> = stored
+            .lines()
+            .filter(|name| !names.contains(*name))
+            .collect();
+        assert_eq!(gone, [""; 0], "of {}", file.display());
+    }
+}
+
+/// Adds a line for each spelling of each option, such as `runner why --json`. Subcommands that take the options of a run
+/// would repeat them all, so what the parent has is left out.
+fn add_command(names: &mut BTreeSet<String>, path: &str, command: &Command, of_parent: &[String]) {
+    let mut spellings = Vec::new();
+    for arg in command.get_arguments() {
+        spellings.extend(arg.get_short().map(|short| format!("-{short}")));
+        let aliases = arg.get_all_aliases().unwrap_or_default();
+        let longs = arg.get_long().into_iter().chain(aliases);
+        spellings.extend(longs.map(|long| format!("--{long}")));
+    }
+    let takes_all = of_parent.iter().all(|one| spellings.contains(one));
+    names.insert(path.to_owned());
+    for spelling in &spellings {
+        if !(takes_all && of_parent.contains(spelling)) {
+            names.insert(format!("{path} {spelling}"));
+        }
+    }
+    for subcommand in command.get_subcommands() {
+        let path = format!("{path} {}", subcommand.get_name());
+        add_command(names, &path, subcommand, &spellings);
+    }
+}
+
+/// Adds a line for each key and each fixed value below a part of a schema, such as `peerd: work share "fair"`. `within` has
+/// the definitions that lead there, since a definition may contain itself.
+fn add_keys(
+    names: &mut BTreeSet<String>,
+    path: &str,
+    schema: &Value,
+    part: &Value,
+    within: &[&str],
+) {
+    if let Some(reference) = part["$ref"].as_str().filter(|one| !within.contains(one)) {
+        let definition = schema.pointer(&reference[1..]).unwrap();
+        let within = [within, &[reference]].concat();
+        add_keys(names, path, schema, definition, &within);
+    }
+    let listed = part["enum"].as_array().into_iter().flatten();
+    for value in listed.chain(part.get("const")) {
+        names.insert(format!("{path} {value}"));
+    }
+    for (key, inner) in part["properties"].as_object().into_iter().flatten() {
+        let path = format!("{path} {key}");
+        add_keys(names, &path, schema, inner, within);
+        names.insert(path);
+    }
+    if let Some(element) = part.get("items") {
+        add_keys(names, path, schema, element, within);
+    }
+    let alternatives = [&part["oneOf"], &part["anyOf"]];
+    for alternative in alternatives
+        .into_iter()
+        .filter_map(Value::as_array)
+        .flatten()
+    {
+        // Each type of event has fields of its own.
+        let path = match alternative["properties"]["type"]["const"].as_str() {
+            Some(event) => format!("{path} {event}"),
+            None => path.to_owned(),
+        };
+        add_keys(names, &path, schema, alternative, within);
+    }
+}

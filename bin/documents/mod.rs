@@ -1,0 +1,368 @@
+//! Documents that are generated from the code: parts of the book's reference, and JSON schemas. These tests fail if a file
+//! differs from what the code gives; `UPDATE_DOCUMENTS=1 cargo test -p flotilla documents` rewrites the files.
+//!
+//! Also snapshots of the help of both programs.
+
+mod compatibility;
+mod reference;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use clap::{Command, CommandFactory};
+use insta::assert_snapshot;
+use serde_json::Value;
+
+use crate::manual::{CompletionsArgs, ManArgs};
+use crate::options::{Class, Declares, Item, all};
+use crate::{peerd, runner};
+
+/// Fails unless the file's text is what `wanted` makes of it; with `UPDATE_DOCUMENTS`, writes that text instead.
+fn agrees(file: &str, wanted: impl Fn(&str) -> String) {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
+    let text = std::fs::read_to_string(&path).unwrap_or_default();
+    let wanted = wanted(&text);
+    if wanted != text && std::env::var_os("UPDATE_DOCUMENTS").is_some() {
+        std::fs::write(&path, &wanted).unwrap();
+        return;
+    }
+    assert_eq!(
+        text, wanted,
+        "{file} is not what the code says: UPDATE_DOCUMENTS=1 cargo test -p flotilla documents"
+    );
+}
+
+/// Each command: its name, its declared options, and its clap command.
+fn commands() -> Vec<(&'static str, Vec<&'static [Item]>, Command)> {
+    vec![
+        (
+            "runner",
+            vec![runner::cli::Cli::OPTIONS],
+            runner::cli::Cli::command(),
+        ),
+        (
+            "runner history",
+            vec![runner::commands::history::HistoryCommand::OPTIONS],
+            runner::commands::history::HistoryCommand::command(),
+        ),
+        (
+            "runner init",
+            vec![runner::commands::init::InitCommand::OPTIONS],
+            runner::commands::init::command(),
+        ),
+        (
+            "runner host",
+            runner::commands::host::DECLARED.to_vec(),
+            runner::commands::host::command(),
+        ),
+        (
+            "runner why",
+            vec![runner::commands::why::WhyCommand::OPTIONS],
+            runner::commands::why::WhyCommand::command(),
+        ),
+        (
+            "runner worker",
+            vec![runner::linux::worker::WorkerCommand::OPTIONS],
+            runner::linux::worker::WorkerCommand::command(),
+        ),
+        (
+            "runner runs",
+            runner::commands::runs::DECLARED.to_vec(),
+            runner::commands::runs::command(),
+        ),
+        (
+            "runner diff",
+            vec![runner::commands::diff::Diff::OPTIONS],
+            runner::commands::diff::Diff::command(),
+        ),
+        (
+            "peerd",
+            vec![
+                peerd::cli::PeerdCli::OPTIONS,
+                peerd::cli::RunArgs::OPTIONS,
+                peerd::cli::LogArgs::OPTIONS,
+                peerd::cli::RestartArgs::OPTIONS,
+                peerd::cli::DrainArgs::OPTIONS,
+                peerd::cli::PairArgs::OPTIONS,
+                peerd::cli::ApproveArgs::OPTIONS,
+                peerd::cli::RevokeArgs::OPTIONS,
+                peerd::cli::PeersArgs::OPTIONS,
+                peerd::cli::StatusArgs::OPTIONS,
+                peerd::cli::WebArgs::OPTIONS,
+                CompletionsArgs::OPTIONS,
+                ManArgs::OPTIONS,
+            ],
+            peerd::cli::PeerdCli::command(),
+        ),
+    ]
+}
+
+/// The ids of the options of a command and its subcommands.
+fn ids(command: &Command) -> BTreeSet<String> {
+    let own = command.get_arguments().map(|arg| arg.get_id().to_string());
+    own.chain(command.get_subcommands().flat_map(ids)).collect()
+}
+
+#[test]
+fn every_option_of_every_command_was_declared_with_a_class() {
+    for (name, declared, command) in commands() {
+        // Only files have tables.
+        let declared = declared
+            .iter()
+            .flat_map(|items| all(items))
+            .filter(|option| !option.rule.table);
+        let declared: BTreeSet<String> = declared.map(|option| option.field.to_owned()).collect();
+        assert_eq!(ids(&command), declared, "{name}");
+    }
+}
+
+#[test]
+fn options_have_the_class_of_the_worst_that_they_can_do() {
+    let of_commands = commands().into_iter().map(|(name, items, _)| (name, items));
+    let mut classes: BTreeMap<(&str, &str), Class> = BTreeMap::new();
+    for (name, items) in of_commands.chain([("peerd.toml", vec![peerd::config::Work::OPTIONS])]) {
+        let options = items.into_iter().flat_map(all);
+        classes.extend(options.map(|option| ((name, option.field), option.class)));
+    }
+    for (class, command, fields) in [
+        // The programs that run, directly or through a directory ...
+        (
+            Class::Program,
+            "runner",
+            "shell shell_dir host command_prefix valgrind root test_root",
+        ),
+        (
+            Class::Program,
+            "runner",
+            "outdir arch mode arch_and_mode gn buildbot",
+        ),
+        // ... and their arguments, environment and permissions, directly or through a file.
+        (
+            Class::Program,
+            "runner",
+            "extra_flags skip_list gtest expectations sancov_dir profile",
+        ),
+        (Class::Program, "peerd", "set home allow_root"),
+        (Class::Program, "peerd.toml", "env"),
+        (Class::Secret, "runner", "env inputs launch remote"),
+        (Class::Network, "runner", "peer network no_network home"),
+        (Class::Network, "peerd", "key"),
+        (Class::Network, "peerd.toml", "address"),
+        (Class::Path, "runner", "junit test262"),
+        (Class::Harmless, "runner", "timeout"),
+    ] {
+        for field in fields.split(' ') {
+            assert_eq!(
+                classes.get(&(command, field)),
+                Some(&class),
+                "{command}: {field}"
+            );
+        }
+    }
+}
+
+/// As [`agrees`], for the part of a file between `<!-- MARK -->` and `<!-- /MARK -->`.
+fn part_agrees(file: &str, mark: &str, wanted: &str) {
+    let start = format!("<!-- {mark} -->\n");
+    let end = format!("<!-- /{mark} -->");
+    agrees(file, |text| {
+        let (before, rest) = text
+            .split_once(&start)
+            .expect("the file has the first mark");
+        let (_, after) = rest.split_once(&end).expect("the file has the second mark");
+        format!("{before}{start}{wanted}{end}{after}")
+    });
+}
+
+#[test]
+fn the_reference_has_every_option_and_command() {
+    let mut runner = runner::cli::Cli::command();
+    runner.build();
+    for (page, text) in [
+        ("runner-options", reference::options(&runner)),
+        (
+            "runner-commands",
+            reference::subcommands(runner::commands::whole()),
+        ),
+        (
+            "peerd-commands",
+            reference::subcommands(peerd::cli::PeerdCli::command()),
+        ),
+    ] {
+        part_agrees(&format!("docs/reference/{page}.md"), "options", &text);
+    }
+}
+
+/// Reads one of the schemas in `conf/schemas`. Other tests see to it that these are up to date.
+fn stored_schema(name: &str) -> Value {
+    let file = format!("conf/schemas/{name}.schema.json");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
+    serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap()
+}
+
+#[test]
+fn the_reference_has_every_key_of_the_settings_files() {
+    for (name, level) in [("runner", "###"), ("peerd", "##"), ("suite", "###")] {
+        let keys = reference::keys(&stored_schema(name), level);
+        part_agrees(&format!("docs/reference/{name}-toml.md"), "keys", &keys);
+    }
+}
+
+#[test]
+fn the_table_of_metrics_has_every_metric_of_a_scrape() {
+    part_agrees(
+        "docs/reference/metrics.md",
+        "metrics",
+        &peerd::web::table_of_metrics(),
+    );
+}
+
+/// The JSON schema of the file that is read as `T`.
+fn schema<T: schemars::JsonSchema>(file: &str) -> String {
+    let mut schema = serde_json::to_value(schemars::schema_for!(T)).unwrap();
+    without_null(&mut schema);
+    schema["title"] = file.into();
+    // A profile has the same keys, except `profile`.
+    if let Some(properties) = schema["properties"].as_object() {
+        let mut inner = properties.clone();
+        let own = properties.contains_key("profile");
+        inner.remove("profile");
+        if own {
+            schema["$defs"]["Profile"] = serde_json::json!({
+                "description": "One profile. It cannot hold further profiles.",
+                "type": "object",
+                "additionalProperties": false,
+                "properties": inner,
+            });
+        }
+    }
+    format!("{}\n", serde_json::to_string_pretty(&schema).unwrap())
+}
+
+/// Removes null from the schema's types: TOML has no null, and keys without a value are left out.
+fn without_null(schema: &mut Value) {
+    let is_null = |schema: &Value| *schema == "null" || schema["type"] == "null";
+    match schema {
+        Value::Object(object) => {
+            object.remove("writeOnly");
+            if object.get("default") == Some(&Value::Null) {
+                object.remove("default");
+            }
+            for key in ["type", "anyOf"] {
+                let Some(Value::Array(all)) = object.get_mut(key) else {
+                    continue;
+                };
+                all.retain(|one| !is_null(one));
+                if let [one] = &all[..] {
+                    let one = one.clone();
+                    match (key, one) {
+                        ("anyOf", Value::Object(one)) => {
+                            object.remove(key);
+                            object.extend(one.into_iter().filter(|(key, _)| key != "description"));
+                        }
+                        (_, one) => {
+                            object.insert(key.to_owned(), one);
+                        }
+                    }
+                }
+            }
+            if let Some(Value::Object(default)) = object.get_mut("default") {
+                default.retain(|_, value| !value.is_null());
+            }
+            object.values_mut().for_each(without_null);
+        }
+        Value::Array(all) => all.iter_mut().for_each(without_null),
+        _ => {}
+    }
+}
+
+#[test]
+fn the_schemas_are_those_of_the_types_that_read_the_files() {
+    agrees("conf/schemas/runner.schema.json", |_| {
+        schema::<runner::config::settings::Settings>("runner.toml")
+    });
+    agrees("conf/schemas/peerd.schema.json", |_| {
+        schema::<peerd::config::Settings>("peerd.toml")
+    });
+}
+
+#[test]
+fn the_schema_and_the_table_of_events_are_those_of_the_types_that_write_them() {
+    let text = schema::<flotilla_report::record::EventLine>("A line of runner --events");
+    agrees("conf/schemas/events.schema.json", |_| text.clone());
+    let schema: Value = serde_json::from_str(&text).unwrap();
+    let row = |event: &Value| {
+        let form = schema
+            .pointer(&event["$ref"].as_str().unwrap()[1..])
+            .unwrap();
+        let fields = form["properties"].as_object().into_iter().flatten();
+        let fields: Vec<String> = fields.map(|(name, _)| format!("`{name}`")).collect();
+        let [name, meaning] =
+            [&event["properties"]["type"]["const"], &event["description"]].map(Value::as_str);
+        format!(
+            "| `{}` | {} | {} |\n",
+            name.unwrap(),
+            meaning.unwrap(),
+            fields.join(" ")
+        )
+    };
+    let rows: String = schema["oneOf"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(row)
+        .collect();
+    let table = format!("| `type` | meaning | fields |\n|---|---|---|\n{rows}");
+    part_agrees("docs/reference/events.md", "events", &table);
+}
+
+/// As it is printed where standard output is no terminal.
+fn help(mut command: Command) -> String {
+    command.build();
+    command.term_width(100).render_long_help().to_string()
+}
+
+#[test]
+fn help_of_runner() {
+    assert_snapshot!(help(runner::cli::Cli::command()));
+}
+
+#[test]
+fn help_of_runner_history() {
+    assert_snapshot!(help(runner::commands::history::command()));
+}
+
+#[test]
+fn help_of_runner_why() {
+    assert_snapshot!(help(runner::commands::why::command()));
+}
+
+#[test]
+fn help_of_runner_peers_and_of_worker() {
+    let commands = [
+        runner::commands::peers_command(),
+        runner::linux::worker::WorkerCommand::command(),
+    ];
+    assert_snapshot!(commands.map(help).join("\n----------\n\n"));
+}
+
+#[test]
+fn help_of_runner_diff() {
+    assert_snapshot!(help(runner::commands::diff::command()));
+}
+
+#[test]
+fn help_of_runner_runs_and_of_replay() {
+    let runs = runner::commands::runs::command();
+    let replay = runs.find_subcommand("replay").unwrap().clone();
+    assert_snapshot!([runs, replay].map(help).join("\n----------\n\n"));
+}
+
+#[test]
+fn help_of_peerd_and_its_commands() {
+    let mut peerd = peerd::cli::PeerdCli::command();
+    peerd.build();
+    let commands: Vec<Command> = peerd.get_subcommands().cloned().collect();
+    let texts: Vec<String> = std::iter::once(peerd).chain(commands).map(help).collect();
+    assert_snapshot!(texts.join("\n----------\n\n"));
+}

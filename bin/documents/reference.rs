@@ -1,0 +1,177 @@
+//! Writes the options of commands, and the keys of settings files, as Markdown for the book's reference.
+
+use std::fmt::Write;
+
+use clap::{Arg, Command};
+use serde_json::Value;
+
+/// Returns the options of a command: a section for each heading of its help.
+pub fn options(command: &Command) -> String {
+    let mut sections: Vec<(&str, String)> = Vec::new();
+    for arg in visible_arguments(command) {
+        let heading = arg.get_help_heading().unwrap_or("Arguments");
+        match sections.iter_mut().find(|(known, _)| *known == heading) {
+            Some((_, items)) => items.push_str(&option(arg)),
+            None => sections.push((heading, option(arg))),
+        }
+    }
+    let sections = sections.iter();
+    sections
+        .map(|(heading, items)| format!("\n## {heading}\n\n{items}"))
+        .collect()
+}
+
+/// Returns a section for each subcommand, and for each of theirs. Options that `program` has itself are left out, so that
+/// they are described once.
+pub fn subcommands(mut program: Command) -> String {
+    program.build();
+    let common: Vec<String> = visible_arguments(&program).map(option).collect();
+    let mut text = String::new();
+    add_subcommands(&mut text, &program, program.get_name(), &common);
+    text
+}
+
+fn add_subcommands(text: &mut String, parent: &Command, parent_name: &str, common: &[String]) {
+    let level = "#".repeat(parent_name.split(' ').count() + 1);
+    for command in parent.get_subcommands() {
+        if command.is_hide_set() || command.get_name() == "help" {
+            continue;
+        }
+        let name = format!("{parent_name} {}", command.get_name());
+        let about = command.get_long_about().or(command.get_about());
+        let about = prose(&about.unwrap_or_default().to_string());
+        writeln!(text, "\n{level} {name}\n\n{about}").unwrap();
+        let own: String = visible_arguments(command)
+            .map(option)
+            .filter(|item| !common.contains(item))
+            .collect();
+        if !own.is_empty() {
+            write!(text, "\n{own}").unwrap();
+        }
+        add_subcommands(text, command, &name, common);
+    }
+}
+
+fn visible_arguments(command: &Command) -> impl Iterator<Item = &Arg> {
+    command
+        .get_arguments()
+        .filter(|arg| !arg.is_hide_set() && arg.get_id() != "help")
+}
+
+/// Returns an option as an item of a list, with its values below it.
+fn option(arg: &Arg) -> String {
+    // An option without a long name shows its short one by itself.
+    let short = arg.get_long().and(arg.get_short());
+    let short = short.map(|short| format!("-{short}, "));
+    let spelling = format!("{}{arg}", short.unwrap_or_default());
+    let help = arg.get_long_help().or(arg.get_help()).unwrap_or_default();
+    let mut item = format!("- `{spelling}`: {}", prose(&help.to_string()));
+    if let ([default], true) = (arg.get_default_values(), arg.get_action().takes_values()) {
+        write!(item, " Default: `{}`.", default.display()).unwrap();
+    }
+    for alias in arg.get_visible_aliases().unwrap_or_default() {
+        write!(item, " Also spelled `--{alias}`.").unwrap();
+    }
+    for value in arg.get_possible_values() {
+        if let Some(help) = value.get_help().filter(|_| !value.is_hide_set()) {
+            let (name, help) = (value.get_name(), prose(&help.to_string()));
+            write!(item, "\n  - `{name}`: {help}").unwrap();
+        }
+    }
+    item + "\n"
+}
+
+/// Returns the keys that a JSON schema describes: first those at the top of the file, then a section for each table.
+/// `level` is the mark of a section's heading, such as `##`.
+pub fn keys(schema: &Value, level: &str) -> String {
+    keys_of_table(schema, schema, "", level)
+}
+
+fn keys_of_table(schema: &Value, table: &Value, prefix: &str, level: &str) -> String {
+    let mut items = String::new();
+    let mut sections = String::new();
+    for (name, key) in table["properties"].as_object().unwrap() {
+        let description = prose(key["description"].as_str().unwrap_or_default());
+        let form = resolve(schema, key);
+        let element = resolve(schema, &form["items"]);
+        let (heading, inner) = if form["properties"].is_object() {
+            (format!("[{prefix}{name}]"), form)
+        } else if element["properties"].is_object() {
+            (format!("[[{prefix}{name}]]"), element)
+        } else {
+            write!(items, "- `{name}` ({}): {description}", kind(form)).unwrap();
+            if let Some(default) = telling_default(key) {
+                write!(items, " Default: `{default}`.").unwrap();
+            }
+            items.push('\n');
+            continue;
+        };
+        let inner = keys_of_table(schema, inner, &format!("{prefix}{name}."), level);
+        write!(sections, "\n{level} `{heading}`\n\n{description}\n{inner}").unwrap();
+    }
+    if items.is_empty() {
+        return sections;
+    }
+    format!("\n{items}{sections}")
+}
+
+/// Follows a reference to one of the schema's definitions.
+fn resolve<'a>(schema: &'a Value, part: &'a Value) -> &'a Value {
+    match part["$ref"].as_str() {
+        Some(reference) => schema.pointer(&reference[1..]).unwrap(),
+        None => part,
+    }
+}
+
+/// Returns what a key accepts, in the words of TOML.
+fn kind(form: &Value) -> String {
+    let alternatives = ["oneOf", "anyOf", "enum", "type"];
+    if let Some(all) = alternatives.iter().find_map(|key| form[key].as_array()) {
+        let kinds: Vec<String> = all.iter().map(kind).collect();
+        return kinds.join(" or ");
+    }
+    let word = [form, &form["const"], &form["type"]]
+        .into_iter()
+        .find_map(Value::as_str);
+    match word.unwrap_or("object") {
+        "boolean" => "`true` or `false`".into(),
+        "array" => "list".into(),
+        "object" => "table".into(),
+        name @ ("string" | "integer" | "number") => name.into(),
+        value => format!("`\"{value}\"`"),
+    }
+}
+
+/// Returns the default of a key, unless it is only "off" or "empty".
+fn telling_default(key: &Value) -> Option<String> {
+    let default = key.get("default")?.to_string();
+    let is_telling = !["false", "[]", "{}"].contains(&default.as_str());
+    is_telling.then_some(default)
+}
+
+/// Turns a text of help into one paragraph of Markdown.
+fn prose(help: &str) -> String {
+    let paragraphs: Vec<String> = help.split("\n\n").map(sentences).collect();
+    paragraphs.join(" ")
+}
+
+/// Turns a paragraph of help into sentences of Markdown: options and quotations become code, and nothing else becomes markup.
+fn sentences(paragraph: &str) -> String {
+    let options = regex::Regex::new(r"\B--?[a-zA-Z][a-z0-9-]*(=[a-z0-9_-]+(,[a-z]+)*)?\b").unwrap();
+    let quotations = regex::Regex::new(r"\B'([^'`]+)'\B").unwrap();
+    let one_line = paragraph.split_whitespace().collect::<Vec<_>>().join(" ");
+    let one_line = quotations.replace_all(&one_line, "`$1`");
+    let mut text = String::new();
+    for (index, part) in one_line.split('`').enumerate() {
+        if index % 2 == 1 {
+            write!(text, "`{part}`").unwrap();
+            continue;
+        }
+        let escaped = part.replace('<', r"\<").replace('*', r"\*");
+        text.push_str(&options.replace_all(&escaped, "`$0`"));
+    }
+    if !text.is_empty() && !text.ends_with(['.', ':']) {
+        text.push('.');
+    }
+    text
+}
