@@ -106,8 +106,8 @@ fn a_launcher_that_fails_is_named_and_one_that_hangs_holds_up_nothing() {
         &shown,
         1,
         &[
-            "launch  no    its command started no worker: no such container",
-            "launch  yes   its worker answers",
+            "launch   no    its command started no worker: no such container",
+            "launch   yes   its worker answers",
         ],
     );
 }
