@@ -21,17 +21,22 @@ pub fn options(command: &Command) -> String {
         .collect()
 }
 
-/// Returns a section for each subcommand, and for each of theirs. Options that `program` has itself are left out, so that
-/// they are described once.
+/// Returns a section for each subcommand, and for each of theirs. A command's section leaves out the options that the commands
+/// above it have too, so that they are described once.
 pub fn subcommands(mut program: Command) -> String {
     program.build();
-    let common: Vec<String> = visible_arguments(&program).map(option).collect();
     let mut text = String::new();
-    add_subcommands(&mut text, &program, program.get_name(), &common);
+    add_subcommands(&mut text, &program, program.get_name(), Vec::new());
     text
 }
 
-fn add_subcommands(text: &mut String, parent: &Command, parent_name: &str, common: &[String]) {
+fn add_subcommands(
+    text: &mut String,
+    parent: &Command,
+    parent_name: &str,
+    mut common: Vec<String>,
+) {
+    common.extend(visible_arguments(parent).map(option));
     let level = "#".repeat(parent_name.split(' ').count() + 1);
     for command in parent.get_subcommands() {
         if command.is_hide_set() || command.get_name() == "help" {
@@ -41,6 +46,10 @@ fn add_subcommands(text: &mut String, parent: &Command, parent_name: &str, commo
         let about = command.get_long_about().or(command.get_about());
         let about = prose(&about.unwrap_or_default().to_string());
         writeln!(text, "\n{level} {name}\n\n{about}").unwrap();
+        let usage = usage(command);
+        if usage != name {
+            writeln!(text, "\n```text\n{usage}\n```").unwrap();
+        }
         let own: String = visible_arguments(command)
             .map(option)
             .filter(|item| !common.contains(item))
@@ -48,8 +57,19 @@ fn add_subcommands(text: &mut String, parent: &Command, parent_name: &str, commo
         if !own.is_empty() {
             write!(text, "\n{own}").unwrap();
         }
-        add_subcommands(text, command, &name, common);
+        add_subcommands(text, command, &name, common.clone());
     }
+}
+
+/// Returns the ways to call a command, one on each line.
+fn usage(command: &Command) -> String {
+    let usage = command.clone().render_usage().to_string();
+    let lines: Vec<&str> = usage
+        .trim_start_matches("Usage:")
+        .lines()
+        .map(str::trim)
+        .collect();
+    lines.join("\n")
 }
 
 fn visible_arguments(command: &Command) -> impl Iterator<Item = &Arg> {
@@ -151,6 +171,9 @@ fn telling_default(key: &Value) -> Option<String> {
 
 /// Turns a text of help into one paragraph of Markdown.
 fn prose(help: &str) -> String {
+    // Help names some defaults in brackets. Here each is a sentence, like those that clap and the schemas know.
+    let bracketed = regex::Regex::new(r"\.?\s+\[default([^\]]+)\]").unwrap();
+    let help = bracketed.replace_all(help, ". Default$1");
     let paragraphs: Vec<String> = help.split("\n\n").map(sentences).collect();
     paragraphs.join(" ")
 }

@@ -100,7 +100,7 @@ options! {
         after_help = AFTER_HELP
     )]
     pub struct Cli {
-        /// Tests to run: suites, tests, globs, groups or paths.
+        /// Tests to select: suites, tests, globs, groups or paths.
         [harmless] #[arg(value_name = "TESTS")]
         pub tests: Vec<OsString>,
 

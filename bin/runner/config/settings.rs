@@ -131,7 +131,7 @@ options! {
         pub random_seed: Option<i32>,
 
         /// Time limit for each test in seconds. Slow tests, slow builds and some variants get a multiple of it
-        /// [default: 60; Node.js: 120].
+        /// [default: 60; Node.js: 120; test262: 10].
         [harmless]
         #[arg(short, long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=1_000_000), help_heading = "Execution")]
         pub timeout: Option<u32>,
