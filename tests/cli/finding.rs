@@ -10,6 +10,8 @@ use std::time::{Duration, Instant};
 use flotilla_messages::for_tests::skipped;
 use support::{Fixture, Ran, says, until};
 
+use crate::DETACH;
+
 const FILES: &str = "kind = 'files'\nfiles = '**/*.sh'\ncommand = 'sh {file}'\n";
 
 /// Creates a tree with the suite `own`, whose tests are shell scripts.
@@ -186,7 +188,9 @@ fn the_time_for_the_whole_run_also_limits_a_list() {
 
 #[test]
 fn what_a_list_command_leaves_behind_is_not_waited_for_and_ends() {
-    let tree = listed_by("echo one; sleep 100 & setsid sleep 100 & exit 0");
+    let tree = listed_by(&format!(
+        "echo one; sleep 100 & {DETACH} sleep 100 & exit 0"
+    ));
     let begun = Instant::now();
     assert_eq!(tree.run(&["own", "--list"]).stdout(), "own/one (default)\n");
     assert!(
