@@ -4,6 +4,8 @@ use insta::assert_snapshot;
 use serde_json::json;
 use support::{Fixture, json};
 
+use crate::DETACH;
+
 #[test]
 fn outcomes_become_verdicts_and_an_exit_code() {
     let tree = Fixture::with(&[
@@ -78,7 +80,7 @@ fn a_deadline_ends_the_whole_group() {
 fn a_grandchild_that_holds_the_pipes_does_not_hold_the_test() {
     let tree = Fixture::with(&[
         ("daemon", "sleep 1000 &\nexit 0"),
-        ("session", "setsid sleep 1000 &\nexit 0"),
+        ("session", &format!("{DETACH} sleep 1000 &\nexit 0")),
     ]);
     let start = std::time::Instant::now();
     let ran = tree.run(&["-t60"]);
