@@ -8,6 +8,7 @@ use std::path::Path;
 use clap::{Command, CommandFactory};
 use serde_json::Value;
 
+use super::reference::resolve;
 use super::{agrees, stored_schema};
 use crate::{peerd, runner};
 
@@ -70,8 +71,10 @@ fn add_keys(
     part: &Value,
     within: &[&str],
 ) {
-    if let Some(reference) = part["$ref"].as_str().filter(|one| !within.contains(one)) {
-        let definition = schema.pointer(&reference[1..]).unwrap();
+    if let Some(reference) = part["$ref"].as_str()
+        && !within.contains(&reference)
+    {
+        let definition = resolve(schema, part);
         let within = [within, &[reference]].concat();
         add_keys(names, path, schema, definition, &within);
     }

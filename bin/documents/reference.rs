@@ -1,9 +1,22 @@
 //! Writes the options of commands, and the keys of settings files, as Markdown for the book's reference.
 
 use std::fmt::Write;
+use std::sync::LazyLock;
 
 use clap::{Arg, Command};
+use regex::Regex;
 use serde_json::Value;
+
+/// A default that a text of help names in brackets, with what follows the word `default`.
+static BRACKETED_DEFAULT: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r"\.?\s+\[default([^\]]+)\]").unwrap());
+
+/// An option in a text of help, such as `-j` or `--order=likely`.
+static OPTION: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r"\B--?[a-zA-Z][a-z0-9-]*(=[a-z0-9_-]+(,[a-z]+)*)?\b").unwrap());
+
+/// Words in single quotes, with what is between the quotes.
+static QUOTATION: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"\B'([^'`]+)'\B").unwrap());
 
 /// Returns the options of a command: a section for each heading of its help.
 pub fn options(command: &Command) -> String {
@@ -15,8 +28,8 @@ pub fn options(command: &Command) -> String {
             None => sections.push((heading, option(arg))),
         }
     }
-    let sections = sections.iter();
     sections
+        .iter()
         .map(|(heading, items)| format!("\n## {heading}\n\n{items}"))
         .collect()
 }
@@ -86,16 +99,21 @@ fn option(arg: &Arg) -> String {
     let spelling = format!("{}{arg}", short.unwrap_or_default());
     let help = arg.get_long_help().or(arg.get_help()).unwrap_or_default();
     let mut item = format!("- `{spelling}`: {}", prose(&help.to_string()));
-    if let ([default], true) = (arg.get_default_values(), arg.get_action().takes_values()) {
+    if arg.get_action().takes_values()
+        && let [default] = arg.get_default_values()
+    {
         write!(item, " Default: `{}`.", default.display()).unwrap();
     }
     for alias in arg.get_visible_aliases().unwrap_or_default() {
         write!(item, " Also spelled `--{alias}`.").unwrap();
     }
     for value in arg.get_possible_values() {
-        if let Some(help) = value.get_help().filter(|_| !value.is_hide_set()) {
-            let (name, help) = (value.get_name(), prose(&help.to_string()));
-            write!(item, "\n  - `{name}`: {help}").unwrap();
+        if value.is_hide_set() {
+            continue;
+        }
+        if let Some(help) = value.get_help() {
+            let help = prose(&help.to_string());
+            write!(item, "\n  - `{}`: {help}", value.get_name()).unwrap();
         }
     }
     item + "\n"
@@ -136,7 +154,7 @@ fn keys_of_table(schema: &Value, table: &Value, prefix: &str, level: &str) -> St
 }
 
 /// Follows a reference to one of the schema's definitions.
-fn resolve<'a>(schema: &'a Value, part: &'a Value) -> &'a Value {
+pub fn resolve<'a>(schema: &'a Value, part: &'a Value) -> &'a Value {
     match part["$ref"].as_str() {
         Some(reference) => schema.pointer(&reference[1..]).unwrap(),
         None => part,
@@ -172,18 +190,15 @@ fn telling_default(key: &Value) -> Option<String> {
 /// Turns a text of help into one paragraph of Markdown.
 fn prose(help: &str) -> String {
     // Help names some defaults in brackets. Here each is a sentence, like those that clap and the schemas know.
-    let bracketed = regex::Regex::new(r"\.?\s+\[default([^\]]+)\]").unwrap();
-    let help = bracketed.replace_all(help, ". Default$1");
+    let help = BRACKETED_DEFAULT.replace_all(help, ". Default$1");
     let paragraphs: Vec<String> = help.split("\n\n").map(sentences).collect();
     paragraphs.join(" ")
 }
 
 /// Turns a paragraph of help into sentences of Markdown: options and quotations become code, and nothing else becomes markup.
 fn sentences(paragraph: &str) -> String {
-    let options = regex::Regex::new(r"\B--?[a-zA-Z][a-z0-9-]*(=[a-z0-9_-]+(,[a-z]+)*)?\b").unwrap();
-    let quotations = regex::Regex::new(r"\B'([^'`]+)'\B").unwrap();
     let one_line = paragraph.split_whitespace().collect::<Vec<_>>().join(" ");
-    let one_line = quotations.replace_all(&one_line, "`$1`");
+    let one_line = QUOTATION.replace_all(&one_line, "`$1`");
     let mut text = String::new();
     for (index, part) in one_line.split('`').enumerate() {
         if index % 2 == 1 {
@@ -191,7 +206,7 @@ fn sentences(paragraph: &str) -> String {
             continue;
         }
         let escaped = part.replace('<', r"\<").replace('*', r"\*");
-        text.push_str(&options.replace_all(&escaped, "`$0`"));
+        text.push_str(&OPTION.replace_all(&escaped, "`$0`"));
     }
     if !text.is_empty() && !text.ends_with(['.', ':']) {
         text.push('.');

@@ -131,7 +131,9 @@ fn commands_in(block: &[(usize, &str)], has_prompts: bool) -> Vec<Command> {
             wrapper: None,
             shown,
         };
-        if let Some(last) = commands.last_mut().filter(|last| last.text.ends_with('\\')) {
+        if let Some(last) = commands.last_mut()
+            && last.text.ends_with('\\')
+        {
             last.text = format!("{}\n{line}", last.text);
             last.shown = no_output;
         } else if !has_prompts {

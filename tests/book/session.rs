@@ -5,6 +5,8 @@ use std::fs::{self, File};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use flotilla_messages::shell_words;
+
 use crate::REPOSITORY;
 use crate::page::{Page, Step};
 
@@ -115,5 +117,5 @@ fn script(page: &Page) -> String {
 }
 
 fn quoted(text: &str) -> String {
-    format!("'{}'", text.replace('\'', r"'\''"))
+    String::from_utf8(shell_words::word(text)).unwrap()
 }
