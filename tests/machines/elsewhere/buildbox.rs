@@ -55,9 +55,11 @@ fn a_pass_is_taken_from_the_cache_although_the_run_writes_into_the_tree() {
 fn a_worker_without_a_c_library_is_explained() {
     let Some(site) = site(&[]) else { return };
     let tree = Fixture::with(&[("a", "exit 0")]);
-    says(
-        &site.ran(&tree.root(), &THERE),
-        5,
-        &["C library may be older or missing", "--worker-binaries"],
-    );
+    // A static runner starts without a C library. It then finds that the engine, which is a shell script, does not.
+    let explanation = if cfg!(target_env = "musl") {
+        ["the engine does not work there", "/out/d8: No such file"]
+    } else {
+        ["C library may be older or missing", "--worker-binaries"]
+    };
+    says(&site.ran(&tree.root(), &THERE), 5, &explanation);
 }
