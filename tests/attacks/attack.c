@@ -3,6 +3,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <linux/filter.h>
 #include <linux/seccomp.h>
 #include <sched.h>
@@ -107,7 +108,9 @@ static long attack(const char *name, char **args) {
     _exit(0);
   }
   if (IS("nest")) {
-    while (number--) TRY(mkdir("d", 0700) | chdir("d") | chmod("..", 0));
+    char longest[NAME_MAX + 1] = {0};
+    memset(longest, 'd', NAME_MAX);
+    while (number--) TRY(mkdir(longest, 0700) | chdir(longest) | chmod("..", 0));
     return 0;
   }
   return sockets(name, text);

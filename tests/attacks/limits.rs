@@ -149,7 +149,9 @@ fn what_tests_write_is_removed_at_the_end_of_the_job() {
     let Some(guest) = Guest::of("full", "") else {
         return;
     };
-    let ran = guest.run("attack=$PWD/attack; touch new; mkdir deep; for dir in deep $TMPDIR; do (cd $dir; $attack nest 3000); done");
+    // Twenty long names exceed PATH_MAX. Thousands of levels are left to the test of `remove_tree`, which has no time
+    // limit: a file system that is mounted with `discard` can wait for the disk at each directory that it removes.
+    let ran = guest.run("attack=$PWD/attack; touch new; mkdir deep; for dir in deep $TMPDIR; do (cd $dir; $attack nest 20); done");
     assert!(ran.stdout().contains("ok\nok\n"), "{}", ran.all());
     let workspace = guest.workspace();
     until("only the tree is left", || {

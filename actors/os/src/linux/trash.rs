@@ -136,3 +136,25 @@ impl Trash {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_deep_tree_without_permissions_is_removed() {
+        let top = tempfile::tempdir().unwrap();
+        let mut directory = fs::open(top.path(), OPEN_DIRECTORY, Mode::empty()).unwrap();
+        // These are more levels than a path can name, and than a process may have descriptors by default.
+        for _ in 0..3000 {
+            fs::mkdirat(&directory, c"d", Mode::RWXU).unwrap();
+            let inner = open_directory(&directory, b"d").unwrap();
+            fs::fchmod(&directory, Mode::empty()).unwrap();
+            directory = inner;
+        }
+        drop(directory);
+
+        remove_tree(top.path()).unwrap();
+        assert!(!top.path().exists());
+    }
+}
