@@ -18,6 +18,8 @@ shards() {
     matrix_shard=$shard strategy_job_total=$1 step 'Run the tests' || red=$((red + 1))
     cp shard-*.ndjson "$SCRATCH" || return
   done
+  export needs_tests_result=success
+  [ $red = 0 ] || needs_tests_result=failure
   new_job && cp "$SCRATCH"/shard-* .
 }
 

@@ -28,6 +28,6 @@ shards() {
     CI_NODE_INDEX=$shard CI_NODE_TOTAL=$1 job tests || red=$((red + 1))
     cp shard-*.ndjson "$SCRATCH" || return
   done
-  checkout && cp "$SCRATCH"/shard-* . || return
+  new_job && cp "$SCRATCH"/shard-* . || return
   [ ! -d "$SCRATCH/main" ] || cp -R "$SCRATCH/main" .
 }
