@@ -84,7 +84,7 @@ table! {
         jobs: Option<NonZeroU16>,
         /// How the action cache is used [default: off].
         cache: Option<CacheMode>,
-        /// Priority of the actions; on most servers, lower is sooner [default: 0].
+        /// Priority of the actions; on most servers, lower is sooner.
         priority: i32,
         /// PEM file with the authorities to trust [default: those of the system].
         ca: Option<PathBuf>,
