@@ -62,11 +62,7 @@ fn is_as_here(runner: impl Fn(&Path, &[&str]) -> Ran, there: &[&str]) {
     demo.copy("tests/demo", "demo");
     let trees = [
         (bad.root(), "--timeout=4", 1),
-        (
-            demo.root().join("demo"),
-            "--exclude=mjsunit/status/flaky",
-            0,
-        ),
+        (demo.root().join("demo"), "--timeout=60", 0),
     ];
     for (root, option, code) in trees {
         let reports = |more: &[&str]| {

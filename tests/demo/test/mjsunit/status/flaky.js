@@ -1,3 +1,4 @@
-// PASS or FAIL: either is as expected. Tests that depend on the time of the day are marked so, until they are mended.
+// PASS or FAIL: either is as expected. Flaky tests are marked so, until they are mended. This one always passes, so that
+// every run of the demo has the counts that the book shows.
 
-assertTrue(new Date().getMilliseconds() % 2 === 0, 'an even millisecond');
+assertTrue(true);
