@@ -235,7 +235,8 @@ fn test262_on_a_peer_has_scores_and_a_timeline_to_search_and_zoom() {
     open_report(browser, &tree, "");
     go_to(browser, "test262");
     let passed = test262::verdicts().filter(|(_, passes)| *passes).count();
-    let total = format!("{passed} of {}", test262::verdicts().count());
+    // The score also counts the two files that are skipped, and so have no verdict.
+    let total = format!("{passed} of {}", test262::verdicts().count() + 2);
     assert_shows(
         browser,
         "main",
