@@ -113,5 +113,5 @@ fn unsafe_code_is_forbidden_in_all_crates_but_one() {
     let mut folders: Vec<&str> = members.iter().map(|it| it.as_str().unwrap()).collect();
     folders.push(".");
     folders.retain(|folder| manifest(folder)["lints"].get("workspace").is_none());
-    assert_eq!(folders, ["actors/os"]);
+    assert_eq!(folders, ["os"]);
 }
