@@ -27,6 +27,7 @@ pub mod datagram;
 pub mod diagnosis;
 pub mod event;
 mod exec_settings;
+mod failure;
 pub mod file_times;
 pub mod fingerprint;
 #[cfg(any(test, feature = "for-tests"))]
@@ -66,6 +67,7 @@ pub use event::{
     Reporter, Shortcut, TestReport, Times, Why,
 };
 pub use exec_settings::ExecSettings;
+pub use failure::{Failure, Likeness, Symptoms};
 pub use fingerprint::Fingerprint;
 pub use hash::history_key;
 pub use judge::{

@@ -21,12 +21,15 @@
 mod allocations;
 mod checks;
 mod difference;
+mod error_report;
 mod exception;
 mod filecheck;
 mod grokdump;
+mod identity;
 mod judging;
 mod line_reader;
 mod lines;
+mod masks;
 pub mod node;
 mod printed;
 mod python_regex;
@@ -38,8 +41,10 @@ mod text;
 
 pub use checks::{matches_anything, pattern_problem, with_google_test};
 pub use difference::difference;
+pub use identity::{identify, identify_run};
 pub use judging::{Judging, LongStream, judge, remove_reports};
+pub use masks::Masks;
 pub use python_regex::{PythonPattern, PythonPatternError};
-pub use reason::{Failure, has_native_stack, own_line};
+pub use reason::{FailedAttempt, has_native_stack, own_line, without_scratch_paths};
 pub use template::TemplateError;
 pub use test262::{HostPatternError, check_uncaught};

@@ -5,14 +5,15 @@
 //! people: a reason never changes an outcome.
 
 use std::borrow::Cow;
+use std::slice;
 use std::sync::LazyLock;
 
 use flotilla_messages::untrusted::untrusted_text;
 use flotilla_messages::{Exit, Judge, Output, Reason, SourceLine, TestCase};
-use regex::bytes::{Captures, Regex, RegexBuilder};
-use serde::Deserialize;
+use regex::bytes::Captures;
 
-use crate::search::MAX_COMPILED_BYTES;
+use crate::error_report::{self, ErrorReport, Kind, group, with_line_feeds};
+use crate::text::constant_regex;
 
 /// The most characters of a message that is taken from an output.
 const MAX_MESSAGE: usize = 300;
@@ -21,44 +22,8 @@ const TOP_FRAMES: usize = 2;
 /// A shorter string in a test's source may begin a message by chance.
 const MIN_LITERAL: usize = 3;
 
-/// The contents of conf/reasons.toml.
-#[derive(Deserialize)]
-struct Patterns<P> {
-    native: Vec<P>,
-    script: Vec<P>,
-    frames: Vec<P>,
-    uninformative: P,
-}
-
-#[expect(clippy::expect_used, reason = "the tests read the file")]
-static PATTERNS: LazyLock<Patterns<Regex>> = LazyLock::new(|| {
-    let file = include_str!("../../../conf/reasons.toml");
-    let texts: Patterns<String> = toml::from_str(file).expect("a constant file");
-    let constant = |text: &String| constant_pattern(text);
-    Patterns {
-        native: texts.native.iter().map(constant).collect(),
-        script: texts.script.iter().map(constant).collect(),
-        frames: texts.frames.iter().map(constant).collect(),
-        uninformative: constant(&texts.uninformative),
-    }
-});
-
-#[expect(clippy::expect_used, reason = "the tests compile every pattern")]
-fn constant_pattern(pattern: &str) -> Regex {
-    // Without Unicode's classes, the patterns compile ten times faster.
-    compile(pattern, false).expect("a constant pattern")
-}
-
-fn compile(pattern: &str, is_unicode: bool) -> Result<Regex, regex::Error> {
-    RegexBuilder::new(pattern)
-        .multi_line(true)
-        .unicode(is_unicode)
-        .size_limit(MAX_COMPILED_BYTES)
-        .build()
-}
-
 /// All that is known of an attempt that failed or crashed.
-pub struct Failure<'a> {
+pub struct FailedAttempt<'a> {
     /// The test.
     pub case: &'a TestCase,
     /// What its process did.
@@ -75,23 +40,15 @@ pub struct Failure<'a> {
     pub root: &'a str,
 }
 
-impl Failure<'_> {
+impl FailedAttempt<'_> {
     /// Returns the failing assertion or error if the output shows one, and otherwise the judge's
     /// explanation.
     pub fn reason(&self) -> Reason {
         let printed = self.printed();
-        let own_patterns = self.own_patterns();
-        let mut patterns = Vec::from_iter(&own_patterns);
-        if self.is_unexplained() {
-            patterns.extend(&PATTERNS.native);
-            if matches!(self.output.exit, Exit::Code(_)) {
-                patterns.extend(&PATTERNS.script);
-            }
-        }
-        let found = patterns
-            .into_iter()
-            .find_map(|pattern| printed.iter().find_map(|text| self.find(pattern, text)))
-            .or_else(|| self.crash(&printed));
+        let found = match self.decisive_report(&printed) {
+            Some(report) => Some(self.reported_reason(&report)),
+            None => self.crash(&printed),
+        };
         let mut reason = found.unwrap_or_else(|| self.judges_reason());
         reason.place = reason
             .place
@@ -138,34 +95,45 @@ impl Failure<'_> {
         self.is_bare_exit() || matches!(self.case.judge, Judge::Lines { .. })
     }
 
-    /// Returns the patterns of the test's suite or host, which were checked when they were read.
-    fn own_patterns(&self) -> Vec<Regex> {
-        let usable = |text: &String| {
-            compile(text, true)
-                .inspect_err(|error| log::debug!("a pattern for reasons is ignored: {error}"))
-                .ok()
-        };
-        self.case
-            .reason_patterns
-            .iter()
-            .filter_map(usable)
-            .collect()
-    }
-
-    fn find(&self, pattern: &Regex, text: &[u8]) -> Option<Reason> {
-        let found = pattern.captures(text)?;
-        let whole = found.get_match();
-        let message = found.name("message").unwrap_or(whole).as_bytes();
-        let message = String::from_utf8_lossy(message);
-        let message = Vec::from_iter(message.split_whitespace()).join(" ");
-        if message.is_empty() {
+    /// Returns the error that ended the test, or else the first assertion after which it went on.
+    fn decisive_report<'t>(&self, printed: &'t [Cow<'_, [u8]>]) -> Option<ErrorReport<'t>> {
+        for pattern in error_report::own_patterns(self.case) {
+            for text in printed {
+                if let Some(last) = error_report::own(slice::from_ref(&pattern), text).pop() {
+                    return Some(last);
+                }
+            }
+        }
+        if !self.is_unexplained() {
             return None;
         }
-        let place = self.captured_line(&found);
-        Some(Reason {
-            place: place.or_else(|| own_line(self.case, &text[whole.start()..])),
-            message: untrusted_text(message, MAX_MESSAGE),
-        })
+        // The order of lines on two streams is not known. An error that is known to be fatal goes before one that the
+        // test may have caught.
+        let exit = self.output.exit;
+        let ending = printed
+            .iter()
+            .filter_map(|text| error_report::ending(text, exit))
+            .min_by_key(|report| (report.kind != Kind::Native, report.kind != Kind::Uncaught));
+        if let Some(ending) = ending {
+            return Some(ending.innermost());
+        }
+        // A test that goes on after an assertion does not end by a signal because of it.
+        if matches!(exit, Exit::Signal(_)) && self.crash(printed).is_some() {
+            return None;
+        }
+        printed
+            .iter()
+            .find_map(|text| error_report::continuing(text).into_iter().next())
+    }
+
+    fn reported_reason(&self, report: &ErrorReport<'_>) -> Reason {
+        let place = self.captured_line(&report.groups);
+        let from_report = &report.text[report.whole().start()..];
+        let message = report.message_on_one_line();
+        Reason {
+            place: place.or_else(|| own_line(self.case, from_report)),
+            message: untrusted_text(&*without_scratch_paths(&message), MAX_MESSAGE),
+        }
     }
 
     /// Names a crash after the top frames of its stack, which the engine or a debugger has printed.
@@ -265,50 +233,40 @@ impl Failure<'_> {
 /// the assertion, below the frames of the harness.
 pub fn own_line(case: &TestCase, text: &[u8]) -> Option<SourceLine> {
     let file = case.source_file()?;
-    let path = regex::escape(file).replace('/', r"[/\\]");
-    // The stacks of mjsunit have `a.js 12:1`.
-    let pattern = format!("{path}(?::([0-9]+)| ([0-9]+):)");
-    let found = compile(&pattern, true).ok()?.captures(text)?;
-    let (_, [line]) = found.extract();
     Some(SourceLine {
         file: file.to_owned(),
-        line: std::str::from_utf8(line).ok()?.parse().ok()?,
+        line: *error_report::lines_of_file(file, text).first()?,
     })
 }
 
-/// Replaces each CR LF, with which programs on Windows end their lines, by LF.
-fn with_line_feeds(text: &[u8]) -> Cow<'_, [u8]> {
-    static CR_LF: LazyLock<Regex> = LazyLock::new(|| constant_pattern(r"\r\n"));
-    CR_LF.replace_all(text, b"\n")
+/// Replaces the directories in which a slot keeps the files of its test by `$TMPDIR`. They have another name in each
+/// run, and are gone when a report is read.
+pub fn without_scratch_paths(text: &str) -> Cow<'_, str> {
+    static SCRATCH: LazyLock<regex::Regex> = LazyLock::new(|| {
+        let parent = r#"(?:[A-Z]:)?(?:\$TMPDIR)?(?:[/\\][^\s'"`:/\\]+)*[/\\]"#;
+        constant_regex(&format!(
+            r"{parent}flo(?:-[0-9a-f]{{8}})?[/\\](?:compiled-)?[0-9]+\b"
+        ))
+    });
+    SCRATCH.replace_all(text, "$$TMPDIR")
 }
 
 /// Returns the lines of a difference without its title and the names of its two sides.
-fn hunks(difference: &str) -> impl Iterator<Item = &str> {
+pub(super) fn hunks(difference: &str) -> impl Iterator<Item = &str> {
     difference.lines().skip(3)
-}
-
-fn group<'t>(found: &Captures<'t>, name: &str) -> Option<&'t str> {
-    std::str::from_utf8(found.name(name)?.as_bytes()).ok()
 }
 
 /// Returns the first frames of a native stack that say where a crash happened, if there are any.
 fn top_frames(text: &[u8]) -> Option<Vec<Captures<'_>>> {
-    let is_informative = |frame: &Captures<'_>| {
-        let function = frame.name("function");
-        function.is_some_and(|name| !PATTERNS.uninformative.is_match(name.as_bytes()))
-    };
-    PATTERNS.frames.iter().find_map(|pattern| {
-        let frames = pattern.captures_iter(text).filter(is_informative);
-        let frames = Vec::from_iter(frames.take(TOP_FRAMES));
-        (!frames.is_empty()).then_some(frames)
-    })
+    let frames = error_report::frames(text)?.into_iter();
+    let informative = frames.filter(error_report::is_informative);
+    Some(informative.take(TOP_FRAMES).collect())
 }
 
 /// Whether the process has printed a native stack that names functions, so that no debugger need
 /// look at its crash.
 pub fn has_native_stack(output: &Output) -> bool {
-    static SANITIZER: LazyLock<regex::Regex> =
-        LazyLock::new(|| crate::text::constant_regex(r"(?m)^ +#0 "));
+    static SANITIZER: LazyLock<regex::Regex> = LazyLock::new(|| constant_regex(r"(?m)^ +#0 "));
     [&output.stderr, &output.stdout]
         .into_iter()
         .any(|stream| top_frames(&stream.bytes).is_some() || SANITIZER.is_match(&stream.text()))

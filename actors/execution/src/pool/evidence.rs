@@ -6,7 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use flotilla_judge::Failure;
+use flotilla_judge::FailedAttempt;
 use flotilla_messages::port::work::JudgedRun;
 use flotilla_messages::untrusted::{SHORT, untrusted_lines};
 use flotilla_messages::{
@@ -84,7 +84,7 @@ impl RunEvidence<'_> {
         if let Some(client) = self.client {
             root = client.rewrite_text(root);
         }
-        let failure = Failure {
+        let failure = FailedAttempt {
             case: self.case,
             output,
             why,

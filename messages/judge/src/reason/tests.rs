@@ -57,7 +57,7 @@ impl Failed {
         let expected = self.expected.as_bytes();
         let difference = crate::difference(&case.judge, output, Some(expected), "test/a.out");
         let difference = difference.as_deref();
-        let failure = Failure {
+        let failure = FailedAttempt {
             case,
             output,
             why,

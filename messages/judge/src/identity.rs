@@ -1,0 +1,366 @@
+//! Makes the [`Failure`] of a test from its output. docs/reference/failure-reasons.md states the rules for users.
+
+use std::sync::LazyLock;
+
+use flotilla_messages::port::work::JudgedRun;
+use flotilla_messages::{
+    Captured, Exit, Failure, Judge, Output, Reason, Stream, Symptoms, TestCase, TestReport,
+};
+use regex::Regex;
+
+use crate::error_report::{self, ErrorReport, Kind, group, with_line_feeds};
+use crate::masks::{Masks, native_places};
+use crate::reason::hunks;
+use crate::text::constant_regex;
+
+/// The number of lines at the end of a stream that stand for a failure without a message.
+const LAST_LINES: usize = 10;
+/// The number of functions that stand for a crash.
+const TOP_FRAMES: usize = 3;
+/// How a debugger names a function without a symbol.
+const UNNAMED: &str = "??";
+/// The exit codes of a shell whose child has ended by SIGILL, SIGTRAP, SIGABRT, SIGBUS, SIGFPE or SIGSEGV.
+const CHILD_CRASHED: [i32; 6] = [132, 133, 134, 135, 136, 139];
+/// The end of a text that was too long for a reason or for a difference.
+const ELLIPSIS: &str = "...";
+
+/// The lines that say more about the build than about the failure: the frames of a script's stack, of which only the
+/// test's own lines count, and the last words of Node.js.
+static NOISE: LazyLock<Regex> = LazyLock::new(|| {
+    let frame = r"^\s+at .*(?:[\w>]:[0-9]+|\(native|<anonymous>|\(index [0-9]+)\)?(?: \{|,)?$";
+    constant_regex(&format!(
+        r"{frame}|^\s*$|^\s+\.\.\. [0-9]+ lines matching|^Node\.js v|^\(Use `"
+    ))
+});
+
+/// A line that speaks of a failure, in no format that is known.
+static COMPLAINT: LazyLock<Regex> =
+    LazyLock::new(|| constant_regex(r"(?i)\bnot ok\b|fail|error|fatal|^SUMMARY: "));
+
+/// Returns the failure of an attempt; `None` if the test passed or skipped itself.
+///
+/// The outcome must have been unexpected. Reports have neither the output nor the reason of an expected failure.
+pub fn identify(report: &TestReport, masks: &Masks) -> Option<Failure> {
+    if !report.verdict().is_failure() {
+        return None;
+    }
+    let reason = report.why.clone().unwrap_or_default();
+    let symptoms = match (&report.case, &report.output) {
+        (Some(case), Some(output)) => {
+            symptoms(case, output, &reason, report.difference.as_deref(), masks)
+        }
+        _ => Symptoms {
+            messages: masked_lines(reason.as_bytes(), masks),
+            ..Symptoms::default()
+        },
+    };
+    Some(Failure {
+        outcome: report.outcome,
+        exit: report.output.as_ref().map(|output| output.exit),
+        reason,
+        symptoms,
+    })
+}
+
+/// Returns the failure of a run of `case` that did not pass. It is [`identify`] for executors, which have no report.
+pub fn identify_run(case: &TestCase, run: &JudgedRun, masks: &Masks) -> Failure {
+    let reason = run.judgement.why.clone().unwrap_or_default();
+    Failure {
+        outcome: run.judgement.outcome,
+        exit: Some(run.output.exit),
+        symptoms: symptoms(case, &run.output, &reason, run.difference.as_deref(), masks),
+        reason,
+    }
+}
+
+fn symptoms(
+    case: &TestCase,
+    output: &Output,
+    reason: &str,
+    difference: Option<&str>,
+    masks: &Masks,
+) -> Symptoms {
+    let mut reader = Reader {
+        case,
+        exit: output.exit,
+        masks,
+        explanation: Some(Reason::parse(reason).message),
+        symptoms: Symptoms::default(),
+    };
+    reader.symptoms.is_crash = !output.timed_out && is_crash(output.exit);
+
+    let mut streams = Vec::new();
+    for (stream, captured) in [
+        (Stream::Stderr, &output.stderr),
+        (Stream::Stdout, &output.stdout),
+    ] {
+        if is_compared(case, stream) {
+            // The difference may be in any line, so the end of the stream cannot stand for the rest.
+            reader.symptoms.is_partial |= captured.cut() > 0 && !reader.symptoms.is_crash;
+            if let Some(difference) = difference {
+                reader.read_difference(difference, captured);
+                continue;
+            }
+        }
+        streams.push(captured);
+    }
+    reader.read_streams(&streams);
+    if let Some(stacks) = output.stacks().filter(|stacks| stacks.has_frames) {
+        reader.read_frames(stacks.text.as_bytes());
+    }
+    reader.finish()
+}
+
+/// Gathers the symptoms of one failure.
+struct Reader<'a> {
+    case: &'a TestCase,
+    exit: Exit,
+    masks: &'a Masks,
+    /// The message of the failure's reason, until its source is found in the output. What is left is the judge's own.
+    explanation: Option<String>,
+    symptoms: Symptoms,
+}
+
+impl Reader<'_> {
+    /// Reads how a stream differs from the expected file. Lines that are as expected do not count.
+    fn read_difference(&mut self, difference: &str, stream: &Captured) {
+        for line in hunks(difference).filter(|line| !line.starts_with(' ')) {
+            self.symptoms.messages.push(self.masks.apply(line));
+        }
+        // A long difference is shortened, and only the stream itself has what was left out.
+        if hunks(difference).any(|line| line.ends_with(ELLIPSIS) || line.starts_with("[...")) {
+            let lines = stream.text();
+            let masked = lines.lines().map(|line| self.masks.apply(line));
+            self.symptoms.hints.extend(masked);
+        }
+        self.symptoms.is_explained = self.exit.success();
+        self.explanation = None;
+    }
+
+    /// Reads the streams that are not compared with an expected file.
+    fn read_streams(&mut self, streams: &[&Captured]) {
+        let texts: Vec<Vec<u8>> = streams.iter().map(|stream| kept_end(stream)).collect();
+        let mut endings = Vec::new();
+        for text in &texts {
+            // If the process ended well, no error has ended it.
+            endings.push(error_report::ending(text, self.exit).filter(|_| !self.exit.success()));
+        }
+        let is_end_known = endings
+            .iter()
+            .flatten()
+            .any(|ending| ending.kind != Kind::Printed);
+
+        let mut last_lines = Vec::new();
+        for ((stream, text), ending) in streams.iter().zip(&texts).zip(&endings) {
+            let first_assertion = self.read_assertions(text);
+            if self.symptoms.is_crash || ending.as_ref().is_some_and(is_sanitizer) {
+                self.read_frames(text);
+            }
+            let start = match ending {
+                Some(ending) => {
+                    self.read_ending(ending);
+                    ending.whole().start()
+                }
+                // The rest of the output is what the test printed on its way to the error.
+                None if is_end_known => text.len(),
+                None => {
+                    last_lines.extend(self.read_last_lines(stream, text));
+                    0
+                }
+            };
+            self.read_places(&text[first_assertion.map_or(start, |first| first.min(start))..]);
+            // Further assertions may have failed in the part that was cut.
+            if stream.cut() > 0 {
+                let has_assertions = !error_report::continuing(&stream.bytes).is_empty();
+                self.symptoms.is_partial |= has_assertions;
+            }
+        }
+        // These are compared even if an error explains the failure, since the test may have caught that error.
+        let complaints = last_lines.iter().filter(|line| COMPLAINT.is_match(line));
+        if self.symptoms.is_explained {
+            self.symptoms.messages.extend(complaints.cloned());
+        }
+        self.symptoms.last_lines = last_lines;
+    }
+
+    /// Reads each assertion after which the test went on, so that a second one makes another failure. Returns the
+    /// offset of the first.
+    fn read_assertions(&mut self, text: &[u8]) -> Option<usize> {
+        let mut reports = error_report::own(&error_report::own_patterns(self.case), text);
+        reports.extend(error_report::continuing(text));
+        for report in &reports {
+            self.read_message(report, report.message().as_bytes());
+        }
+        let first = reports.iter().map(|report| report.whole().start()).min()?;
+        // The patterns leave out details, such as the name of a subtest.
+        let rest = masked_lines(&text[first..], self.masks);
+        self.symptoms.hints.extend(rest);
+        self.symptoms.is_explained |= !self.symptoms.is_crash;
+        Some(first)
+    }
+
+    /// Reads the error that ended the test.
+    fn read_ending(&mut self, ending: &ErrorReport<'_>) {
+        let text = ending.text;
+        if ending.kind != Kind::Native {
+            // The values that were compared may follow the stack, as the properties of an error do in Node.js.
+            self.read_message(ending, &text[ending.message().start()..]);
+            self.symptoms.is_explained = true;
+            // If a script has failed after native code, as a test does after its child, both belong to the failure.
+            if let Some(native) = error_report::last_native(text) {
+                self.symptoms.hints.push(native.message_on_one_line());
+            }
+            return;
+        }
+        if is_sanitizer(ending) {
+            // The message names only a kind of fault, such as `heap-use-after-free`.
+            self.read_message(ending, ending.message().as_bytes());
+            self.symptoms.is_crash = true;
+        } else {
+            self.read_message(ending, ending.whole().as_bytes());
+            self.symptoms.is_explained = true;
+        }
+        // Registers and memory follow, which differ in each run, but so may the complaint of a parent process.
+        let rest = masked_lines(&text[ending.whole().end()..], self.masks);
+        let complaints = rest.into_iter().filter(|line| COMPLAINT.is_match(line));
+        self.symptoms.hints.extend(complaints);
+    }
+
+    /// Adds `text` to the messages, as that of `report`.
+    fn read_message(&mut self, report: &ErrorReport<'_>, text: &[u8]) {
+        let lines = masked_lines(text, self.masks);
+        self.symptoms.messages.extend(lines);
+        if self.explanation == Some(report.message_on_one_line()) {
+            self.explanation = None;
+        }
+    }
+
+    /// Returns the last lines of a stream that does not end with an error.
+    fn read_last_lines(&mut self, stream: &Captured, text: &[u8]) -> Vec<String> {
+        let text = String::from_utf8_lossy(text);
+        let lines: Vec<&str> = text.lines().filter(|line| !NOISE.is_match(line)).collect();
+        let (earlier, last) = lines.split_at(lines.len().saturating_sub(LAST_LINES));
+        // A test may report a failed check, and then many that pass.
+        for line in earlier.iter().filter(|line| COMPLAINT.is_match(line)) {
+            self.symptoms.hints.push(self.masks.apply(line));
+        }
+        if stream.cut() > 0 {
+            let beginning = String::from_utf8_lossy(stream.parts().0);
+            self.symptoms.is_partial |= last.len() < LAST_LINES || COMPLAINT.is_match(&beginning);
+        }
+        last.iter().map(|line| self.masks.apply(line)).collect()
+    }
+
+    /// Reads the lines of the test that a text names.
+    fn read_places(&mut self, text: &[u8]) {
+        match self.case.source_file() {
+            Some(file) => {
+                let mut lines = error_report::lines_of_file(file, text);
+                // The depth that a recursion reaches depends on the build.
+                lines.dedup();
+                self.symptoms.own_lines.extend(lines);
+            }
+            // The test is compiled into its program. Another line may be another assertion of the test, or the same
+            // one in a file that was edited.
+            None => {
+                let text = String::from_utf8_lossy(text);
+                for line in text.lines().filter(|line| !line.trim().starts_with('#')) {
+                    self.symptoms.hints.extend(native_places(line));
+                }
+            }
+        }
+    }
+
+    /// Reads the top of a native stack, unless that of an earlier text is known.
+    fn read_frames(&mut self, text: &[u8]) {
+        if self.symptoms.frames.is_empty() {
+            self.symptoms.frames = top_functions(text).unwrap_or_default();
+        }
+    }
+
+    fn finish(mut self) -> Symptoms {
+        // The exit is compared anyway, and the reason of a crash names frames only if stacks were taken. A shortened
+        // explanation may end in the middle of a path, and the output has all of it.
+        if let Some(explanation) = self.explanation
+            && !explanation.starts_with(&format!("ended with {}", self.exit))
+            && !explanation.starts_with(&format!("ended by {}", self.exit))
+            && !explanation.contains(ELLIPSIS)
+        {
+            let lines = masked_lines(explanation.as_bytes(), self.masks);
+            self.symptoms.messages.extend(lines);
+        }
+        self.symptoms
+    }
+}
+
+fn is_crash(exit: Exit) -> bool {
+    match exit {
+        Exit::Signal(_) => true,
+        Exit::Code(code) => exit.is_exception() || CHILD_CRASHED.contains(&code),
+    }
+}
+
+fn is_sanitizer(report: &ErrorReport<'_>) -> bool {
+    report.kind == Kind::Native && report.message_on_one_line().contains("Sanitizer: ")
+}
+
+/// Whether the judge compares this stream with the test's expected file.
+fn is_compared(case: &TestCase, stream: Stream) -> bool {
+    if case.expected_file.is_none() {
+        return false;
+    }
+    match &case.judge {
+        Judge::Node(_) => true,
+        Judge::Checks(checks) => checks
+            .compare
+            .is_some_and(|compare| compare.stream == stream),
+        _ => stream == Stream::Stdout,
+    }
+}
+
+/// Returns a stream, or its whole lines after the cut. Where a cut falls depends on the length of all that is masked.
+fn kept_end(stream: &Captured) -> Vec<u8> {
+    if stream.cut() == 0 {
+        return with_line_feeds(&stream.bytes).into_owned();
+    }
+    let (_, end) = stream.parts();
+    let whole_lines = end.splitn(2, |byte| *byte == b'\n').nth(1);
+    with_line_feeds(whole_lines.unwrap_or_default()).into_owned()
+}
+
+fn masked_lines(text: &[u8], masks: &Masks) -> Vec<String> {
+    let text = flotilla_messages::with_bytes_shown(text);
+    let lines = text.lines().filter(|line| !NOISE.is_match(line));
+    lines.map(|line| masks.apply(line)).collect()
+}
+
+/// Returns the functions in which a crash happened. `None` if one of them has no name, as in a stripped program: the
+/// named ones around it are those of many different crashes.
+fn top_functions(text: &[u8]) -> Option<Vec<String>> {
+    let frames = error_report::frames(text)?;
+    let names: Vec<&str> = frames
+        .iter()
+        .map(|frame| group(frame, "function").unwrap_or(UNNAMED))
+        .collect();
+    // The stack begins below the functions that deliver the crash, such as `abort`. Some of theirs may have no names.
+    let first_informative = frames.iter().position(error_report::is_informative)?;
+    let last_deliverer = names[..first_informative]
+        .iter()
+        .rposition(|name| *name != UNNAMED);
+    let top = last_deliverer.map_or(0, |last| last + 1);
+
+    let mut functions = Vec::new();
+    for name in names.into_iter().skip(top).take(TOP_FRAMES) {
+        if name == UNNAMED {
+            return None;
+        }
+        functions.push(name.to_owned());
+        if name == "main" {
+            break;
+        }
+    }
+    Some(functions)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,155 @@
+//! Masks what changes from run to run and from build to build in the text of a failure.
+//!
+//! Two mistakes are possible. If too little is masked, one failure looks like two, and the test stays red. If too much
+//! is masked, a new failure passes for an old one. So where an address or a duration may be a value that the test has
+//! compared, it stays.
+
+use std::borrow::Cow;
+use std::cmp::Reverse;
+use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+
+use regex::{Captures, Regex};
+
+use crate::text::constant_regex;
+
+/// The extensions of the source files of engines.
+const NATIVE_SOURCE: &str = "c|cc|cpp|cxx|h|hh|hpp|inc|mm|rs|go|zig|tq|java|cs";
+/// The rest of a path.
+const PATH_REST: &str = r#"[^\s'"`:,;()<>\[\]]*"#;
+
+/// A place in native code, with the groups `name`, for the file without its directory, and `line`.
+static NATIVE_PLACE: LazyLock<Regex> = LazyLock::new(|| {
+    let name = format!(r"[0-9A-Za-z_+.-]+\.(?:{NATIVE_SOURCE})");
+    let line = r"(?::|, line |\()(?<line>[0-9]+)(?::[0-9]+)?";
+    constant_regex(&format!(
+        r"(?:(?:[A-Z]:)?{PATH_REST}[/\\])?(?<name>{name}){line}"
+    ))
+});
+
+/// The patterns that need no knowledge of the run, with their replacements, in the order in which they are applied.
+static RULES: LazyLock<Vec<(Regex, &str)>> = LazyLock::new(|| {
+    let temporary = format!(
+        r"(^|[^\w./-]|file://)(?:/tmp|/var/tmp|(?:/private)?/var/folders|\$TMPDIR)/{PATH_REST}"
+    );
+    let rules = [
+        (&*temporary, "$1<temporary>"),
+        // Node's tests have a temporary directory for each slot, below the root.
+        (r"\.tmp\.[0-9]+", ".tmp.N"),
+        // The lines of Node's own modules.
+        (r"(\bnode:[\w/-]+):[0-9]+(?::[0-9]+)?", "$1:N"),
+        // Process and thread ids, as sanitizers, Node, Rust and shells print them.
+        (r"==[0-9]+==", "==N=="),
+        (r"\(node:[0-9]+\)", "(node:N)"),
+        (r"(thread '[^']*') \([0-9]+\)", "$1"),
+        (r"^\[[0-9]{3,}\](:? \S)", "[N]$1"),
+        (
+            r": +[0-9]+ (Segmentation fault|Aborted|Bus error|Illegal instruction|Killed)",
+            ": N $1",
+        ),
+        (
+            r"(?i)\b(p?pid|tid|lwp|process(?: id)?)([ :=#]+)[0-9]+\b",
+            "$1${2}N",
+        ),
+        // A number is an address if it is called one, or if it has the 44 to 48 bits of a pointer.
+        (
+            r"(?i)(\b(?:at|addr|address|pc|ip|sp|bp|ptr|pointer|object)[ :=]+|@ ?)0x[0-9a-f]+\b",
+            "$1<address>",
+        ),
+        (r"(?i)\b0x0*[1-9a-f][0-9a-f]{10,11}\b", "<address>"),
+        (r"\b(duration_ms:? )[0-9.]+", "$1<duration>"),
+    ];
+    rules
+        .map(|(pattern, replacement)| (constant_regex(pattern), replacement))
+        .into()
+});
+
+/// A duration, or a long hexadecimal number. The group `value` is the sign that an assertion has printed it.
+static MEASURE: LazyLock<Regex> = LazyLock::new(|| {
+    let value = r#"["'`<«]|\b(?:expected|found|got|actual|was|is|be|vs\.?):? |[=!]= |^\s*[+-]\s*"#;
+    let unit = "[nuµm]?s|secs?|(?:milli|micro|nano)?seconds?";
+    let duration = format!(r"(?:[0-9]+m)?[0-9]+(?:\.[0-9]+)? ?(?:{unit})");
+    let address = "0x0*[1-9a-fA-F][0-9a-fA-F]{8,14}";
+    constant_regex(&format!(
+        r"(?<value>(?i:{value}))?\b(?:{duration}|{address})\b"
+    ))
+});
+
+/// The masks for the failures of one run.
+#[derive(Clone, Debug)]
+pub struct Masks {
+    /// Patterns for the paths of this run with their replacements, in the order in which they are applied.
+    paths: Vec<(Regex, &'static str)>,
+}
+
+impl Masks {
+    /// Creates the masks for tests that ran in `root`, with temporary files below `temp_dir`.
+    ///
+    /// `engines` are the programs of all failures that will be compared, absolute or relative to the root. Their names
+    /// are masked, and so are their directories, in which they keep files of their own.
+    pub fn new(root: &Path, engines: &[PathBuf], temp_dir: &Path) -> Self {
+        let mut paths = vec![
+            (temp_dir.to_owned(), r"[/\\]", "$$TMPDIR/"),
+            (root.to_owned(), r"(?:[/\\]|\b)", ""),
+        ];
+        let mut names = vec!["<engine>".to_owned()];
+        for engine in engines {
+            let engine = root.join(engine);
+            if let (Some(dir), Some(name)) = (engine.parent(), engine.file_name()) {
+                names.push(regex::escape(&name.to_string_lossy()));
+                let with_line = r"[/\\]([\w./\\-]+):[0-9]+(?::[0-9]+)?";
+                paths.insert(1, (dir.to_owned(), with_line, "$1:N"));
+                paths.push((dir.to_owned(), r"(?:[/\\]|\b)", ""));
+            }
+            paths.push((engine, r"($|[^\w.-]|\.$|\. )", "<engine>$1"));
+        }
+        // One of these may be below another, as a build is below the root, so the longer one goes first.
+        paths.sort_by_key(|(path, ..)| Reverse(path.components().count()));
+        paths.retain(|(path, ..)| path.parent().is_some());
+
+        let mut patterns = Vec::new();
+        for (path, after, replacement) in paths {
+            let path = regex::escape(path.to_string_lossy().trim_end_matches('/'));
+            patterns.push((format!("{path}{after}"), replacement));
+        }
+        // A program begins its messages with its name, and perhaps with its process id or its own line.
+        let names = names.join("|");
+        let prefix = format!(r"^[ #]*(?:{names})(?:\[[0-9]+\])?:(?: line [0-9]+:|[0-9]+:?)?");
+        patterns.push((prefix, "<engine>:"));
+
+        let mut paths = Vec::new();
+        for (pattern, replacement) in patterns {
+            match Regex::new(&pattern) {
+                Ok(pattern) => paths.push((pattern, replacement)),
+                Err(error) => log::debug!("a path is not masked: {error}"),
+            }
+        }
+        Self { paths }
+    }
+
+    /// Masks one line.
+    pub(super) fn apply(&self, line: &str) -> String {
+        let mut line = line.trim_end().to_owned();
+        for (pattern, replacement) in self.paths.iter().chain(RULES.iter()) {
+            if let Cow::Owned(masked) = pattern.replace_all(&line, *replacement) {
+                line = masked;
+            }
+        }
+        let line = NATIVE_PLACE.replace_all(&line, "$name:N");
+        MEASURE.replace_all(&line, unless_value).into_owned()
+    }
+}
+
+fn unless_value(found: &Captures<'_>) -> String {
+    if found.name("value").is_some() {
+        found[0].to_owned()
+    } else {
+        "<number>".to_owned()
+    }
+}
+
+/// Returns the places in native code that a text names, such as `a.cc:12`.
+pub(super) fn native_places(text: &str) -> impl Iterator<Item = String> {
+    let places = NATIVE_PLACE.captures_iter(text);
+    places.map(|place| format!("{}:{}", &place["name"], &place["line"]))
+}
