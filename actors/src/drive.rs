@@ -203,6 +203,11 @@ fn start_actors(
     let mut scheduling = SchedulerOptions {
         confirm_failures: options.confirm_failures,
         reruns: options.reruns,
+        baseline_excuses: options
+            .exec
+            .baseline
+            .as_ref()
+            .is_some_and(|baseline| baseline.excuses),
         failure_limit: FailureLimit {
             failures: options.exit_after_failures,
             flaky_counts: options.flaky_fails,

@@ -77,6 +77,12 @@ pub struct Baseline {
     pub excuses: bool,
 }
 
+impl Baseline {
+    /// The most tests that pass with the run's engine on which a baseline is tried before it may excuse failures. One
+    /// that can run no test would otherwise excuse each test that fails without a word.
+    pub const TRIALS: u32 = 5;
+}
+
 /// How a failed test does on the [`Baseline`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Comparison {
@@ -90,15 +96,21 @@ pub enum Comparison {
     Flaky,
     /// The baseline's program is missing, does not start, or is the test's own.
     NotStarted,
+    /// The test fails there too, but whether in the same way [cannot be told](crate::Likeness::Unknown).
+    Unknown,
+    /// The test fails in the same way there, but the baseline was refused, or the run was stopped before it was accepted.
+    Unaccepted,
 }
 
 impl Comparison {
-    const ALL: [Self; 5] = [
+    const ALL: [Self; 7] = [
         Self::New,
         Self::AlreadyFailing,
         Self::Excused,
         Self::Flaky,
         Self::NotStarted,
+        Self::Unknown,
+        Self::Unaccepted,
     ];
 
     /// Returns the word of the event log and of JUnit.
@@ -109,6 +121,8 @@ impl Comparison {
             Self::Excused => "excused",
             Self::Flaky => "flaky",
             Self::NotStarted => "not_started",
+            Self::Unknown => "unknown",
+            Self::Unaccepted => "unaccepted",
         }
     }
 
@@ -128,6 +142,8 @@ impl fmt::Display for Comparison {
             Self::NotStarted => {
                 "not compared, as the baseline's program is the same or does not start"
             }
+            Self::Unknown => "not compared, as too little is known of the two failures",
+            Self::Unaccepted => "not compared, as the baseline has passed no test",
         })
     }
 }

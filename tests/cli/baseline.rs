@@ -1,13 +1,20 @@
 //! `--baseline`: whether failures are new.
 
+use std::process::Command;
+
+use flotilla_messages::for_tests::skipped;
 use support::runs::text;
-use support::{Fixture, says};
+use support::{Fixture, Ran, says};
 
 /// Returns a tree with an earlier engine `old/d8`, on which tests see the variable OLD.
 fn tree(tests: &[(&str, &str)]) -> Fixture {
     let tree = Fixture::with(tests);
     tree.program("old/d8", "#!/bin/sh\nOLD=1 exec out/d8 \"$@\"\n");
     tree
+}
+
+fn with_baseline_ok(tree: &Fixture, words: &[&str]) -> Ran {
+    tree.subcommand(&[&["--no-variants", "--baseline=old", "--baseline-ok"], words].concat())
 }
 
 #[test]
@@ -81,6 +88,85 @@ fn with_baseline_ok_old_failures_are_expected_in_every_report() {
         1,
         &["1 failed, 1 failed as expected"],
     );
+}
+
+#[test]
+fn only_a_failure_that_is_known_to_be_the_same_is_excused() {
+    let caught = r"printf 'TypeError: caught\n    at a.js:2:9\n'";
+    let fatal = format!(r#"{caught}; printf 'RangeError: 1%s\n    at a.js:7:1\n' "$OLD"; exit 1"#);
+    let tree = tree(&[
+        ("fine", ""),
+        ("same", "echo \"no (pid $$) in $(mktemp -u)\"; exit 1"),
+        ("words", "echo \"not ok: 1$OLD\"; exit 1"),
+        ("fatal", &fatal),
+        ("crash", "kill -SEGV $$"),
+    ]);
+    let lines = [
+        "mjsunit/words (default): FAIL (new): ",
+        "mjsunit/fatal (default): FAIL (new): RangeError: 1",
+        "mjsunit/crash (default): CRASH (not compared, as too little is known",
+        "2 new; 1 already failing; 1 not compared",
+    ];
+    let ran = with_baseline_ok(&tree, &["--stacks=0", "--junit=junit.xml"]);
+    says(&ran, 1, &lines);
+    says(&tree.subcommand(&["runs", "replay"]), 1, &lines);
+    assert!(text(&tree, "junit.xml").contains(r#"name="baseline" value="unknown""#));
+}
+
+#[test]
+fn a_baseline_that_fails_the_tests_that_pass_is_refused() {
+    let tree = tree(&[("a", "exit 1"), ("b", ""), ("c", "")]);
+    let words = ["-j1", "--no-sorting", "--junit=junit.xml"];
+    says(
+        &with_baseline_ok(&tree, &words),
+        0,
+        &["2 passed, 1 failed as expected"],
+    );
+
+    tree.program("old/d8", "#!/bin/sh\nexit 1\n");
+    let lines = [
+        "mjsunit/a (default): FAIL (not compared, as the baseline has passed no test)",
+        "the baseline is refused",
+        "(2 of 2), such as mjsunit/b (default): ended with exit code 1",
+    ];
+    says(&with_baseline_ok(&tree, &words), 5, &lines);
+    let junit = text(&tree, "junit.xml");
+    assert!(
+        junit.contains("the baseline is refused") && !junit.contains("excused"),
+        "{junit}"
+    );
+    says(
+        &with_baseline_ok(&tree, &["mjsunit/a"]),
+        0,
+        &["the baseline was not checked"],
+    );
+}
+
+#[test]
+fn two_crashes_are_compared_by_their_stacks_whatever_the_budget_for_stacks() {
+    let run = "exec ./program$OLD";
+    let tree = tree(&[("a", run), ("b", run), ("moved", &format!("{run} moved"))]);
+    let source = "void parse(int *p) { *p = 1; }\nvoid sweep(int *p) { *p = 2; }\n\
+                  int main(int count, char **words) { if (count > 1) PLACE(0); parse(0); }";
+    for (program, place, margin) in [("program", "parse", ""), ("program1", "sweep", "\n\n")] {
+        tree.file(
+            "program.c",
+            format!("{margin}#define PLACE {place}\n{source}"),
+        );
+        let mut cc = Command::new("cc");
+        cc.args(["-g", "program.c", "-o", program])
+            .current_dir(tree.root());
+        if which::which("gdb").is_err() || !cc.status().is_ok_and(|status| status.success()) {
+            skipped("cc and gdb");
+            return;
+        }
+    }
+    let lines = [
+        "mjsunit/moved (default): CRASH (new): ",
+        "in parse, called by main",
+        "1 new; 2 already failing",
+    ];
+    says(&with_baseline_ok(&tree, &["--stacks=1"]), 1, &lines);
 }
 
 #[test]

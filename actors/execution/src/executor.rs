@@ -112,6 +112,9 @@ pub enum ExecutorEventKind {
         /// The time that the lease waited.
         queued: Duration,
     },
+    /// A test that passed on this machine has run on the baseline too. Comes before that test's
+    /// [`ExecutorEventKind::Finished`].
+    BaselineTried(BaselineTrial),
     /// A lease has ended.
     Finished {
         /// The lease's number in the run.
@@ -146,6 +149,15 @@ impl ExecutorEventKind {
             None => Self::Lost { reason },
         }
     }
+}
+
+/// How the baseline did on a test that passes with the run's engine.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum BaselineTrial {
+    /// The test passes there too.
+    Passed,
+    /// It does not. The text names the test and the reason, for display.
+    Failed(String),
 }
 
 /// What died while tests ran.
@@ -316,17 +328,21 @@ pub struct Failed {
 }
 
 impl Judged {
-    /// Joins a case with its run. An outcome that the baseline excuses becomes an expected one.
-    pub fn new(mut case: TestCase, run: JudgedRun) -> Self {
-        if run.output.comparison() == Some(Comparison::Excused) {
-            case.expectation.outcomes.push(run.judgement.outcome);
-            case.expectation.reason = Some("the baseline fails too (--baseline-ok)".into());
-        }
+    /// Joins a case with its run.
+    pub fn new(case: TestCase, run: JudgedRun) -> Self {
         Self {
             case,
             run,
             changed: ChangedInputs::default(),
         }
+    }
+
+    /// Makes the outcome an expected one, because the test fails in the same way on the baseline.
+    pub fn excuse(&mut self) {
+        let expectation = &mut self.case.expectation;
+        expectation.outcomes.push(self.run.judgement.outcome);
+        expectation.reason = Some("the baseline fails too (--baseline-ok)".into());
+        self.run.output.diagnosis_mut().baseline = Some(Comparison::Excused);
     }
 
     /// Creates the result of a test whose output was not compared with an expected file.

@@ -48,9 +48,9 @@ impl Attempt {
         matches!(&self.ending, LeaseResult::Judged(judged) if judged.run.judgement.outcome == Outcome::Skip)
     }
 
-    /// Returns true if the test failed, and that is expected only because the baseline fails too.
+    /// Returns true if the test fails in the same way on the baseline, and is not excused yet.
     pub fn fails_on_baseline_too(&self) -> bool {
-        matches!(&self.ending, LeaseResult::Judged(judged) if judged.run.output.comparison() == Some(Comparison::Excused))
+        matches!(&self.ending, LeaseResult::Judged(judged) if judged.run.output.comparison() == Some(Comparison::AlreadyFailing))
     }
 
     /// Returns the error in the test's output that confinement may have caused, if there is one.

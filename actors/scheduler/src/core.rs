@@ -16,6 +16,7 @@ mod confirm;
 mod demand;
 mod effect;
 mod ending;
+mod excuses;
 mod executors;
 mod leases;
 mod lost;
@@ -39,6 +40,7 @@ use self::confirm::Confirmations;
 pub use self::demand::ASSUMED_SLOTS;
 pub use self::effect::{CaseRead, Effect, Input, ReadCase};
 use self::ending::{Ending, Failures};
+use self::excuses::{Excuses, PendingVerdict};
 use self::executors::{Answered, Executor, Executors};
 use self::leases::{Leased, Leases};
 use self::lost::Strikes;
@@ -59,6 +61,7 @@ pub struct SchedulerCore {
     leases: Leases,
     confirmations: Confirmations,
     reruns: RerunQueue,
+    excuses: Excuses,
     refusals: Refusals,
     absences: Absences,
     strikes: Strikes,
@@ -95,6 +98,7 @@ impl SchedulerCore {
             leases: Leases::default(),
             confirmations: Confirmations::new(options.confirm_failures),
             reruns: RerunQueue::new(options.reruns),
+            excuses: Excuses::new(options.baseline_excuses),
             refusals: Refusals::default(),
             absences: Absences::default(),
             strikes: Strikes::new(options.infra_retries),
@@ -148,6 +152,7 @@ impl SchedulerCore {
             }
             self.notice_stuck(now, effects);
         }
+        self.settle_excuses(now, effects);
         self.outbox.flush(effects);
         self.give_up_reading(now, effects);
         self.end_if_done(now, effects);
@@ -288,6 +293,7 @@ impl SchedulerCore {
                     leased.queued = Some(queued);
                 }
             }
+            ExecutorEventKind::BaselineTried(trial) => self.excuses.note(trial),
             ExecutorEventKind::Finished { lease, ending } => {
                 self.finished(now, id, lease, ending, effects);
             }
@@ -442,7 +448,13 @@ impl SchedulerCore {
         effects: &mut Vec<Effect>,
     ) {
         if self.take_verdict(index) {
-            self.give_verdict(self.table.id(index), attempt, earlier, refuted, effects);
+            let verdict = PendingVerdict {
+                test: self.table.id(index),
+                attempt,
+                earlier,
+                refuted,
+            };
+            self.excuse_and_give(verdict, effects);
         }
     }
 

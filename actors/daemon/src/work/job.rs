@@ -500,7 +500,9 @@ impl Handler<ExecutorEvent> for WorkSession {
                 }
             }
             // Only runs and their proxies emit these events.
-            ExecutorEventKind::Queued { .. } | ExecutorEventKind::IsolatesSerial => return,
+            ExecutorEventKind::Queued { .. }
+            | ExecutorEventKind::IsolatesSerial
+            | ExecutorEventKind::BaselineTried(_) => return,
             ExecutorEventKind::Finished { lease, ending }
                 if !self.deps.settings.hold_killed.is_zero() && was_killed(&ending) =>
             {

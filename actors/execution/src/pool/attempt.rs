@@ -7,15 +7,16 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use flotilla_judge::{Judging, has_native_stack};
+use flotilla_messages::port::work::JudgedRun;
 use flotilla_messages::{
-    Comparison, Judgement, Memory, Outcome, Output, SetupCommand, Stacks, TestCase, WarmRun, Warmth,
+    Comparison, Judgement, Memory, Outcome, Output, SetupCommand, Stacks, Streams, TestCase,
+    WarmRun, Warmth,
 };
 use flotilla_os::process::{
-    Ended, FORK_SERVER, Launch, Limits, LongReader, ProcessError, SerialLock, StopSwitch, Wiring,
-    Worker,
+    Ended, FORK_SERVER, Launch, Limits, LongReader, ProcessError, SerialLock, StopSwitch, Worker,
 };
 
-use super::baseline::{self, Turn};
+use super::baseline;
 use super::client_paths::Rewriter;
 use super::control::{Control, Setup};
 use super::evidence::{RunEvidence, expected_output};
@@ -25,7 +26,7 @@ use super::residents::{FORKS_PER_SERVER, can_fork};
 use super::scratch_dir::{ScratchDir, ScratchError};
 use super::stacks::StackCollector;
 use super::surroundings::Surroundings;
-use crate::executor::{Failed, Judged, LeaseId, LeaseResult};
+use crate::executor::{BaselineTrial, Failed, Judged, LeaseId, LeaseResult};
 
 /// The time between SIGTERM and SIGKILL for a setup command that exceeds its time limit.
 const SETUP_GRACE: Duration = Duration::from_secs(2);
@@ -58,6 +59,8 @@ pub(super) struct Attempt<'a> {
     pub(super) serial_lock: &'a mut Option<SerialLock>,
     /// Is called once, just before the first process of the test starts.
     pub(super) started: Option<&'a mut dyn FnMut(&TestCase)>,
+    /// Is called if the test passes and is then run on the baseline as well.
+    pub(super) baseline_tried: &'a dyn Fn(BaselineTrial),
 }
 
 impl<'a> Attempt<'a> {
@@ -85,6 +88,26 @@ impl<'a> Attempt<'a> {
             *self.serial_lock = Some(lock);
         }
 
+        let result = self.run_warm_or_cold(case, isolated);
+        if let Some(baseline) = &setup.exec.baseline
+            && let LeaseResult::Judged(judged) = &result
+            && judged.run.judgement.outcome == Outcome::Pass
+        {
+            let budget = &self.control.baseline_trials;
+            let root = setup.launcher.root();
+            let again = &mut Again {
+                attempt: &mut self,
+                isolated,
+            };
+            if let Some(trial) = baseline::try_on(baseline, budget, root, &judged.case, again) {
+                (self.baseline_tried)(trial);
+            }
+        }
+        result
+    }
+
+    /// Runs the test in a warm engine if it may, and in a process of its own if that does not settle it.
+    fn run_warm_or_cold(&mut self, case: TestCase, isolated: bool) -> LeaseResult {
         let Some(warm) = self.warm_run(&case) else {
             return self.run_cold(case, isolated);
         };
@@ -187,13 +210,7 @@ impl<'a> Attempt<'a> {
         let launch = surroundings.launch(&argv, &case, setup);
         let limits = limits(&case, setup);
         self.announce(&case);
-        let collector = StackCollector {
-            budget: &control.stacks,
-            launcher: &setup.launcher,
-            launch,
-            switch: self.switch,
-            of_hang: Cell::default(),
-        };
+        let collector = self.collector(launch);
         let mut inspected = launch;
         if setup.exec.stacks > 0 && !case.expectation.allows(Outcome::Timeout) {
             inspected.inspector = Some(&collector);
@@ -223,74 +240,85 @@ impl<'a> Attempt<'a> {
             ..self.evidence(&case)
         };
         if judgement.outcome != Outcome::Pass && !case.expectation.allows(judgement.outcome) {
-            let baseline = self.compare(&evidence, isolated, &output, &judgement);
-            let stacks = match baseline {
-                Some(Comparison::Excused) => None,
-                _ => self.stacks(&case, &collector, &output),
-            };
-            let diagnosis = output.diagnosis_mut();
-            diagnosis.baseline = baseline;
-            diagnosis.stacks = stacks;
+            let of_hang = collector.of_hang.take();
+            self.diagnose(&evidence, isolated, &mut output, &judgement, of_hang);
         }
         let run = evidence.complete(output, judgement);
         LeaseResult::from_run(case, run, unreadable)
     }
 
-    /// Returns the stacks of a test that has hung or crashed, unless it has printed its own.
-    fn stacks(
-        &mut self,
-        case: &TestCase,
-        collector: &StackCollector<'_>,
-        output: &Output,
-    ) -> Option<Stacks> {
-        let mut stacks = if output.timed_out {
-            collector.of_hang.take()?
-        } else {
-            let signal = output.exit.signal_name()?;
-            // The debugger has no terminal to give to a test that needs one.
-            let can_rerun = !matches!(collector.launch.wiring, Wiring::Terminal(_));
-            let is_wanted = CRASH_SIGNALS.contains(&signal) && !has_native_stack(output);
-            if !(can_rerun && is_wanted && self.control.stacks.claim()) {
-                return None;
-            }
-            let script = self
-                .start_afresh(case)
-                .and_then(|_| self.scratch_dir.own_file("debugger"));
-            let script = script
-                .inspect_err(|error| log::warn!("no stacks: {error}"))
-                .ok()?;
-            collector.rerun_crash(signal, &script)
-        };
-        stacks.text = self.for_client(stacks.text);
-        Some(stacks)
-    }
-
-    /// Compares a failure with the baseline, if the run has one.
-    fn compare(
+    /// Adds the comparison with the baseline and the stacks to the output of an unexpected failure. `stacks` are those
+    /// of a hang.
+    fn diagnose(
         &mut self,
         evidence: &RunEvidence<'_>,
         isolated: bool,
-        output: &Output,
+        output: &mut Output,
         judgement: &Judgement,
-    ) -> Option<Comparison> {
-        let baseline = self.setup().exec.baseline.as_ref()?;
-        let turn =
-            |output, judgement| Turn::new(evidence.case, &evidence.complete(output, judgement));
-        let failure = turn(output.clone(), judgement.clone());
-        baseline::compare(
-            baseline,
-            evidence.root,
-            evidence.case,
-            &failure,
-            |case| match self.run_again(case, evidence.expected, isolated) {
-                Ok(Some((output, judgement))) => turn(output, judgement),
-                Ok(None) => Turn::Stopped,
-                Err(error) => {
-                    log::info!("{} is not compared with the baseline: {error}", case.name);
-                    Turn::NotStarted
-                }
-            },
-        )
+        mut stacks: Option<Stacks>,
+    ) {
+        let setup = self.setup();
+        let case = evidence.case;
+        let mut is_excusable = false;
+        if let Some(baseline) = &setup.exec.baseline {
+            let mut run = evidence.complete(output.clone(), judgement.clone());
+            let again = &mut Again {
+                attempt: self,
+                isolated,
+            };
+            let comparison = baseline::compare(baseline, evidence.root, case, &mut run, again);
+            output.diagnosis_mut().baseline = comparison;
+            stacks = stacks.or_else(|| run.output.stacks().cloned());
+            is_excusable = baseline.excuses && comparison == Some(Comparison::AlreadyFailing);
+        }
+        // A failure that will be excused must not use up the stacks of the new ones.
+        if stacks.is_none()
+            && !is_excusable
+            && can_debug(case, output)
+            && self.control.stacks.claim()
+        {
+            stacks = self.debug_crash(case, isolated, output);
+        }
+        output.diagnosis_mut().stacks = stacks.map(|stacks| Stacks {
+            text: self.for_client(stacks.text),
+            ..stacks
+        });
+    }
+
+    /// Runs a test that has crashed once more, in a debugger.
+    fn debug_crash(&mut self, case: &TestCase, isolated: bool, crash: &Output) -> Option<Stacks> {
+        let signal = crash.exit.signal_name()?;
+        self.rerun_in_debugger(case, isolated, signal)
+            .inspect_err(|error| log::warn!("no stacks: {error}"))
+            .ok()
+    }
+
+    fn rerun_in_debugger(
+        &mut self,
+        case: &TestCase,
+        isolated: bool,
+        signal: &str,
+    ) -> Result<Stacks, ScratchError> {
+        let setup = self.setup();
+        let compiled = self.start_afresh(case)?;
+        let surroundings = Surroundings::new(case, self.lease, isolated, setup, self.scratch_dir)?;
+        let argv = surroundings.command(case, compiled.as_deref(), setup);
+        let script = self.scratch_dir.own_file("debugger")?;
+        let collector = self.collector(surroundings.launch(&argv, case, setup));
+        Ok(collector.rerun_crash(signal, &script))
+    }
+
+    fn collector<'l>(&self, launch: Launch<'l>) -> StackCollector<'l>
+    where
+        'a: 'l,
+    {
+        StackCollector {
+            budget: &self.control.stacks,
+            launcher: &self.setup().launcher,
+            launch,
+            switch: self.switch,
+            of_hang: Cell::default(),
+        }
     }
 
     /// Prepares for another process of the test. What the last one has left, such as files and ports,
@@ -309,17 +337,18 @@ impl<'a> Attempt<'a> {
         }
     }
 
-    /// Runs a test again after its attempt, without reporting it.
+    /// Runs a test again after its attempt, without reporting it; `None` if it was stopped.
     fn run_again(
         &mut self,
         case: &TestCase,
-        expected: Option<&[u8]>,
         isolated: bool,
-    ) -> Result<Ran, Box<dyn Error>> {
+    ) -> Result<Option<JudgedRun>, Box<dyn Error>> {
         if self.switch.is_raised() {
             return Ok(None);
         }
         let setup = self.setup();
+        let expected = expected_output(case, setup.launcher.root(), false)?;
+        let expected = expected.as_deref();
         let compiled = self.start_afresh(case)?;
         let surroundings = Surroundings::new(case, self.lease, isolated, setup, self.scratch_dir)?;
         let argv = surroundings.command(case, compiled.as_deref(), setup);
@@ -332,7 +361,13 @@ impl<'a> Attempt<'a> {
             limits(case, setup),
             &mut |limits, long| worker.run(&setup.launcher, launch, limits, long, self.switch),
         )?;
-        Ok(surroundings.checked(ran)?)
+        let evidence = RunEvidence {
+            expected,
+            compiled: compiled.as_deref(),
+            ..self.evidence(case)
+        };
+        let ran = surroundings.checked(ran)?;
+        Ok(ran.map(|(output, judgement)| evidence.complete(output, judgement)))
     }
 
     /// Runs a setup command; `None` if it was stopped.
@@ -488,6 +523,39 @@ impl<'a> Attempt<'a> {
     fn setup(&self) -> &'a Setup {
         &self.control.setup
     }
+}
+
+/// Further runs of the test of an attempt, under the conditions of the first.
+struct Again<'r, 'a> {
+    attempt: &'r mut Attempt<'a>,
+    isolated: bool,
+}
+
+impl baseline::Rerun for Again<'_, '_> {
+    fn run(&mut self, case: &TestCase) -> Result<Option<JudgedRun>, Box<dyn Error>> {
+        self.attempt.run_again(case, self.isolated)
+    }
+
+    fn debug(&mut self, case: &TestCase, crash: &Output) -> Option<Stacks> {
+        // These stacks decide a verdict, so they do not depend on how many other tests have crashed before.
+        if self.attempt.setup().exec.stacks == 0 || !can_debug(case, crash) {
+            return None;
+        }
+        self.attempt.debug_crash(case, self.isolated, crash)
+    }
+}
+
+/// Whether the output is that of a crash of which a debugger could say more.
+fn can_debug(case: &TestCase, output: &Output) -> bool {
+    let signal = output.exit.signal_name().unwrap_or_default();
+    // The debugger has no terminal to give to a test that needs one.
+    let process = case.process.as_ref();
+    let needs_terminal =
+        process.is_some_and(|process| matches!(process.streams, Streams::Terminal { .. }));
+    CRASH_SIGNALS.contains(&signal)
+        && !output.timed_out
+        && !needs_terminal
+        && !has_native_stack(output)
 }
 
 fn limits(case: &TestCase, setup: &Setup) -> Limits {

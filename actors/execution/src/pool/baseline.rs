@@ -1,52 +1,48 @@
 //! Runs a failed test on an earlier build of the engine, to tell whether the failure is new.
 
-use std::path::Path;
+use std::error::Error;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU32, Ordering};
 
+use flotilla_judge::{Masks, identify_run};
 use flotilla_messages::port::work::JudgedRun;
+use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::{
-    Arg, Baseline, Comparison, Exit, Outcome, Program, Reason, SourceLine, TestCase,
+    Arg, Baseline, Comparison, Likeness, Outcome, Output, Program, Stacks, TestCase,
 };
 use flotilla_os::PathExt;
+
+use crate::executor::BaselineTrial;
 
 /// The file name that stands for the built-in shell in [`Baseline::engine`].
 pub const BUILTIN_ENGINE: &str = "";
 
-/// How a test ended. Two failures are the same only if all of this is: a baseline that is broken
-/// fails every test, but hardly in the same way as the test fails here.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Signature {
-    outcome: Outcome,
-    exit: Exit,
-    cause: Option<String>,
-    /// The failing line of the test or of its expected file. Lines of the engine move between builds.
-    place: Option<SourceLine>,
+/// Runs the test of an attempt again, with its own program or with the baseline's.
+pub(super) trait Rerun {
+    /// Runs a case once; `None` if the run is being stopped. An error means that the case did not start.
+    fn run(&mut self, case: &TestCase) -> Result<Option<JudgedRun>, Box<dyn Error>>;
+
+    /// Runs a case that has crashed in a debugger, if stacks are taken and a debugger could say more.
+    fn debug(&mut self, case: &TestCase, crash: &Output) -> Option<Stacks>;
 }
 
-/// How one turn of a test ended.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Turn {
-    Ended(Signature),
-    NotStarted,
-    /// The run is being stopped.
-    Stopped,
+/// The number of passing tests on which the baseline may still be tried.
+#[derive(Debug)]
+pub(super) struct TrialBudget(AtomicU32);
+
+impl Default for TrialBudget {
+    fn default() -> Self {
+        Self(Baseline::TRIALS.into())
+    }
 }
 
-impl Turn {
-    /// Describes a turn of `case`.
-    pub(super) fn new(case: &TestCase, run: &JudgedRun) -> Self {
-        if run.output.shows_no_start() {
-            return Self::NotStarted;
-        }
-        let reason = run.judgement.why.as_deref().map(Reason::parse);
-        let expected_file = case.expected_file.as_ref().map(Arg::relative);
-        let own_files = [case.source_file(), expected_file.as_deref()];
-        let is_own = |place: &SourceLine| own_files.contains(&Some(&place.file));
-        Self::Ended(Signature {
-            outcome: run.judgement.outcome,
-            exit: run.output.exit,
-            cause: reason.as_ref().map(Reason::cause),
-            place: reason.and_then(|reason| reason.place).filter(is_own),
-        })
+impl TrialBudget {
+    /// Takes one trial. Returns false if none is left.
+    fn claim(&self) -> bool {
+        let one_less = |left: u32| left.checked_sub(1);
+        self.0
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_less)
+            .is_ok()
     }
 }
 
@@ -68,67 +64,210 @@ fn on_baseline(baseline: &Baseline, case: &TestCase) -> TestCase {
     }
 }
 
-/// Whether two cases have the same file as their program, as a wrapper or a wrong baseline has.
-fn have_same_program(one: &TestCase, other: &TestCase, root: &Path) -> bool {
-    let file = |case: &TestCase| match &case.program {
-        Program::Shell(path) => root.join(path.resolve(root)).real_path().ok(),
+/// Returns the path of a test's program, unless that is the built-in shell.
+fn program_path(case: &TestCase, root: &Path) -> Option<PathBuf> {
+    match &case.program {
+        Program::Shell(path) => Some(root.join(path.resolve(root))),
         Program::Builtin => None,
-    };
-    file(one).is_some_and(|one| Some(one) == file(other))
+    }
 }
 
-/// Compares a test that has just failed; `None` if the run is stopped meanwhile. `run` runs a case
-/// once in the tree at `root`.
+/// Returns the file of a test's program, if it exists.
+fn program_file(case: &TestCase, root: &Path) -> Option<PathBuf> {
+    let file = program_path(case, root)?.real_path().ok()?;
+    file.is_file().then_some(file)
+}
+
+/// Returns the test on the baseline, if that has a program for it. A wrapper, or a wrong baseline, has the test's own.
+fn counterpart(baseline: &Baseline, root: &Path, case: &TestCase) -> Option<TestCase> {
+    let old = on_baseline(baseline, case);
+    let file = program_file(&old, root)?;
+    (Some(file) != program_file(case, root)).then_some(old)
+}
+
+/// Runs a test that has just passed on the baseline, if that has yet to show that it can pass one.
+pub(super) fn try_on(
+    baseline: &Baseline,
+    budget: &TrialBudget,
+    root: &Path,
+    case: &TestCase,
+    rerun: &mut impl Rerun,
+) -> Option<BaselineTrial> {
+    if !baseline.excuses || budget.0.load(Ordering::Relaxed) == 0 {
+        return None;
+    }
+    let old = counterpart(baseline, root, case)?;
+    if !budget.claim() {
+        return None;
+    }
+    let why = match rerun.run(&old) {
+        Ok(Some(run)) if run.judgement.outcome == Outcome::Pass => {
+            budget.0.store(0, Ordering::Relaxed);
+            return Some(BaselineTrial::Passed);
+        }
+        Ok(Some(run)) if run.judgement.outcome != Outcome::Skip => last_words(&run),
+        Err(error) => error.to_string(),
+        // A run that was stopped or has skipped itself says nothing, so another test takes its place.
+        Ok(_) => {
+            budget.0.fetch_add(1, Ordering::Relaxed);
+            return None;
+        }
+    };
+    let why = untrusted_text(why, SHORT);
+    Some(BaselineTrial::Failed(format!("{}: {why}", case.name)))
+}
+
+/// Returns the reason of a failure with the last line of standard error, where a broken engine says what it lacks.
+fn last_words(run: &JudgedRun) -> String {
+    let why = run.judgement.why.clone().unwrap_or_default();
+    match run.output.stderr.text().trim().lines().last() {
+        Some(line) if !why.contains(line) => format!("{why}: {line}"),
+        _ => why,
+    }
+}
+
+/// Compares `failure`, the run in which a test has just failed; `None` if the run is stopped meanwhile. If stacks are
+/// needed for that, `failure` gets its own.
 pub(super) fn compare(
     baseline: &Baseline,
     root: &Path,
     case: &TestCase,
-    failure: &Turn,
-    mut run: impl FnMut(&TestCase) -> Turn,
+    failure: &mut JudgedRun,
+    rerun: &mut impl Rerun,
 ) -> Option<Comparison> {
-    let old = on_baseline(baseline, case);
-    if have_same_program(case, &old, root) {
+    let Some(old) = counterpart(baseline, root, case) else {
         return Some(Comparison::NotStarted);
-    }
+    };
     // A flaky test may fail here and pass there by chance, so a failure is new only if it holds
     // when both engines get further turns.
     for _ in 0..2 {
-        match run(&old) {
-            Turn::Stopped => return None,
-            Turn::NotStarted => return Some(Comparison::NotStarted),
-            there if there != *failure => {}
-            _ if baseline.excuses => return Some(Comparison::Excused),
-            _ => return Some(Comparison::AlreadyFailing),
+        let mut there = match rerun.run(&old) {
+            Ok(there) => there?,
+            Err(error) => {
+                log::info!("{} is not compared with the baseline: {error}", case.name);
+                return Some(Comparison::NotStarted);
+            }
+        };
+        if there.output.shows_no_start() {
+            return Some(Comparison::NotStarted);
+        }
+        match likeness(root, [(case, failure), (&old, &mut there)], rerun) {
+            Likeness::Same => return Some(Comparison::AlreadyFailing),
+            Likeness::Unknown => return Some(Comparison::Unknown),
+            Likeness::Different => {}
         }
         // Each further turn of a hang would cost its whole time limit.
-        if matches!(failure, Turn::Ended(it) if it.outcome == Outcome::Timeout) {
+        if failure.judgement.outcome == Outcome::Timeout {
             break;
         }
-        match run(case) {
-            Turn::Stopped => return None,
-            Turn::Ended(here) if case.expectation.allows(here.outcome) => {
+        match rerun.run(case) {
+            Ok(None) => return None,
+            Ok(Some(here)) if case.expectation.allows(here.judgement.outcome) => {
                 return Some(Comparison::Flaky);
             }
-            Turn::Ended(_) | Turn::NotStarted => {}
+            Ok(Some(_)) | Err(_) => {}
         }
     }
     Some(Comparison::New)
 }
 
+/// Compares the runs of a test on two engines. Crashes that cannot be told apart as they are get their stacks.
+fn likeness(
+    root: &Path,
+    mut runs: [(&TestCase, &mut JudgedRun); 2],
+    rerun: &mut impl Rerun,
+) -> Likeness {
+    // A program may name itself by the path with which it was started, or by that of its file.
+    let mut engines = Vec::new();
+    for (case, _) in &runs {
+        engines.extend(program_path(case, root));
+        engines.extend(program_file(case, root));
+    }
+    let masks = Masks::new(root, &engines, &std::env::temp_dir());
+
+    let [here, there] = runs
+        .each_ref()
+        .map(|(case, run)| identify_run(case, run, &masks));
+    let likeness = here.compare(&there);
+    if likeness != Likeness::Unknown || !(here.lacks_frames() || there.lacks_frames()) {
+        return likeness;
+    }
+    for (case, run) in &mut runs {
+        if run.output.stacks().is_none() {
+            run.output.diagnosis_mut().stacks = rerun.debug(case, &run.output);
+        }
+    }
+    let [here, there] = runs.map(|(case, run)| identify_run(case, run, &masks));
+    here.compare(&there)
+}
+
 #[cfg(test)]
 mod tests {
+    use std::collections::VecDeque;
+
+    use flotilla_messages::{Exit, Judge};
+
     use super::*;
 
-    const PASS: Turn = ended(Outcome::Pass, Exit::Code(0));
-    const FAIL: Turn = ended(Outcome::Fail, Exit::Code(1));
+    const PASS: Exit = Exit::Code(0);
+    const FAIL: Exit = Exit::Code(1);
+    const CRASH: Exit = Exit::Signal(11);
 
-    const fn ended(outcome: Outcome, exit: Exit) -> Turn {
-        Turn::Ended(Signature {
-            outcome,
-            exit,
-            cause: None,
-            place: None,
-        })
+    /// The ends of the next runs, and the functions in which the next runs in a debugger crash.
+    struct Script {
+        exits: VecDeque<Exit>,
+        functions: VecDeque<&'static str>,
+    }
+
+    impl Script {
+        fn new(exits: &[Exit], functions: &[&'static str]) -> Self {
+            Self {
+                exits: exits.iter().copied().collect(),
+                functions: functions.iter().copied().collect(),
+            }
+        }
+    }
+
+    impl Rerun for Script {
+        /// The run is stopped when no end is left.
+        fn run(&mut self, _: &TestCase) -> Result<Option<JudgedRun>, Box<dyn Error>> {
+            Ok(self.exits.pop_front().map(ended))
+        }
+
+        fn debug(&mut self, _: &TestCase, _: &Output) -> Option<Stacks> {
+            Some(Stacks {
+                text: format!("#0  {} ()", self.functions.pop_front()?),
+                has_frames: true,
+            })
+        }
+    }
+
+    fn ended(exit: Exit) -> JudgedRun {
+        let output = Output::for_tests("", exit);
+        JudgedRun {
+            judgement: flotilla_judge::judge(&Judge::ExitCode, &output, None),
+            output,
+            difference: None,
+        }
+    }
+
+    /// Returns a baseline that has a program for the built-in shell's tests, and such a test.
+    fn existing() -> (Baseline, TestCase) {
+        let program = std::env::current_exe().unwrap();
+        let name = program.file_name().unwrap().to_str().unwrap();
+        let baseline = Baseline {
+            dir: program.parent().unwrap().display().to_string(),
+            engine: Some((BUILTIN_ENGINE.into(), name.into())),
+            excuses: true,
+        };
+        let mut case = TestCase::for_tests("a");
+        case.program = Program::Builtin;
+        (baseline, case)
+    }
+
+    fn compared(exit: Exit, script: &mut Script) -> Option<Comparison> {
+        let (baseline, case) = existing();
+        compare(&baseline, "/r".as_ref(), &case, &mut ended(exit), script)
     }
 
     fn baseline() -> Baseline {
@@ -150,26 +289,50 @@ mod tests {
 
     #[test]
     fn a_failure_is_new_only_if_it_holds_in_further_turns() {
-        let crash = ended(Outcome::Crash, Exit::Signal(11));
-        let other = ended(Outcome::Fail, Exit::Code(9));
         // The turns begin with the baseline.
-        let cases: [(&[Turn], _); 7] = [
+        let cases: [(&[Exit], _); 7] = [
             (&[PASS, FAIL, PASS, FAIL], Some(Comparison::New)),
-            (&[crash, FAIL, other, FAIL], Some(Comparison::New)),
+            (&[CRASH, FAIL, Exit::Code(9), FAIL], Some(Comparison::New)),
             (&[FAIL], Some(Comparison::AlreadyFailing)),
             (&[PASS, FAIL, FAIL], Some(Comparison::AlreadyFailing)),
             (&[PASS, FAIL, PASS, PASS], Some(Comparison::Flaky)),
-            (&[Turn::NotStarted], Some(Comparison::NotStarted)),
-            (&[PASS, Turn::Stopped], None),
+            (&[Exit::Code(127)], Some(Comparison::NotStarted)),
+            (&[PASS], None),
         ];
         for (turns, wanted) in cases {
-            let mut left = turns.iter().cloned();
+            let mut script = Script::new(turns, &[]);
+            let found = compared(FAIL, &mut script);
+            assert_eq!((found, script.exits.len()), (wanted, 0), "{turns:?}");
+        }
+    }
 
-            let case = TestCase::for_tests("a");
-            let found = compare(&baseline(), "/r".as_ref(), &case, &FAIL, |_| {
-                left.next().unwrap()
-            });
-            assert_eq!((found, left.len()), (wanted, 0), "{turns:?}");
+    #[test]
+    fn two_crashes_are_compared_by_their_stacks() {
+        let cases: [(&[&str], _); 4] = [
+            (&["parse", "parse"], Comparison::AlreadyFailing),
+            (&["parse", "sweep", "sweep"], Comparison::New),
+            (&["parse"], Comparison::Unknown),
+            (&[], Comparison::Unknown),
+        ];
+        for (functions, wanted) in cases {
+            let found = compared(CRASH, &mut Script::new(&[CRASH; 4], functions));
+            assert_eq!(found, Some(wanted), "{functions:?}");
+        }
+    }
+
+    #[test]
+    fn a_baseline_is_tried_until_it_passes_but_five_times_at_most() {
+        let (baseline, case) = existing();
+        for (exits, trials) in [(&[FAIL, PASS, PASS][..], 2), (&[FAIL; 9], 5)] {
+            let budget = TrialBudget::default();
+            let root = Path::new("/r");
+            // A trial that is stopped does not count.
+            let stopped = &mut Script::new(&[], &[]);
+            assert_eq!(try_on(&baseline, &budget, root, &case, stopped), None);
+
+            let script = &mut Script::new(exits, &[]);
+            let tried = (0..9).filter_map(|_| try_on(&baseline, &budget, root, &case, script));
+            assert_eq!(tried.count(), trials);
         }
     }
 }

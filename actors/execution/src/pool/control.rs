@@ -11,6 +11,7 @@ use std::time::Duration;
 use flotilla_messages::{CaseId, Cases, ExecSettings, OutputViewer, TestCase, Unrunnable};
 use flotilla_os::process::{Launcher, Orphans, PausedProcess, RunId, StopStage, StopSwitch};
 
+use super::baseline::TrialBudget;
 use super::client_paths::ClientPaths;
 use super::evidence::OomKills;
 use super::permits::Permits;
@@ -85,6 +86,7 @@ pub struct Control {
     pub(super) engines: Residents,
     pub(super) oom_kills: OomKills,
     pub(super) stacks: StackBudget,
+    pub(super) baseline_trials: TrialBudget,
     /// One stop switch per thread.
     switches: Vec<StopSwitch>,
     state: Mutex<ControlState>,
@@ -118,6 +120,7 @@ impl Control {
         Ok(Self {
             trials: Trials::new(setup.exec.trials.clone(), move |reason| report(reason)),
             stacks: StackBudget::new(setup.exec.stacks),
+            baseline_trials: TrialBudget::default(),
             setup,
             setups: Setups::default(),
             servers: Residents::default(),

@@ -6,7 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use flotilla_judge::FailedAttempt;
+use flotilla_judge::{FailedAttempt, without_scratch_paths};
 use flotilla_messages::port::work::JudgedRun;
 use flotilla_messages::untrusted::{SHORT, untrusted_lines};
 use flotilla_messages::{
@@ -51,7 +51,10 @@ impl RunEvidence<'_> {
         } = *self;
         flotilla_judge::remove_reports(&case.judge, &mut output);
         if let (Some(recipe), Some(compiled)) = (&case.recipe, compiled) {
-            name_origins(&mut output, recipe, compiled, root, client);
+            name_origins(&mut output, &mut judgement, recipe, compiled, root, client);
+        }
+        if let Some(why) = &mut judgement.why {
+            *why = without_scratch_paths(why).into_owned();
         }
         let difference = difference(case, &output, &judgement, expected);
         let is_failure = matches!(judgement.outcome, Outcome::Fail | Outcome::Crash);
@@ -182,10 +185,11 @@ pub fn expected_output(
     }
 }
 
-/// Replaces places such as `COMPILED:12` in the output by the tree's own file and line. `compiled` is the path of the file
-/// that was put together; if there is a `client`, the output has its paths already.
-pub(super) fn name_origins(
+/// Replaces places such as `COMPILED:12` in the output, and in the judge's quotations of it, by the tree's own file and line.
+/// `compiled` is the path of the file that was put together; if there is a `client`, the output has its paths already.
+fn name_origins(
     output: &mut Output,
+    judgement: &mut Judgement,
     recipe: &Recipe,
     compiled: &Path,
     root: &ReadRoot,
@@ -208,6 +212,10 @@ pub(super) fn name_origins(
         Some(shown(&root.join(file)) + &line)
     };
     let name = shown(&compiled.with_extension(""));
+    if let Some(why) = &mut judgement.why {
+        let named = renamed(why.as_bytes(), name.as_bytes(), origin);
+        *why = String::from_utf8_lossy(&named).into_owned();
+    }
     for stream in [&mut output.stdout, &mut output.stderr] {
         let (head, tail) = stream.parts();
         let [head, tail] = [head, tail].map(|part| renamed(part, name.as_bytes(), origin));

@@ -72,7 +72,7 @@ impl Handler<RunNext> for ProcessRunner {
         if let Some(review) = &self.control.setup.review {
             review(id, &mut ending);
         }
-        // Each lease that the scheduler assigned causes at most two messages, so they cannot pile up.
+        // Each lease that the scheduler assigned causes at most three messages, so they cannot pile up.
         (self.answers)(ExecutorEvent {
             executor: self.executor,
             kind: ExecutorEventKind::Finished { lease, ending },
@@ -126,6 +126,10 @@ impl ProcessRunner {
                 }
             };
             let attempt = Attempt {
+                baseline_tried: &|trial| {
+                    let kind = ExecutorEventKind::BaselineTried(trial);
+                    answers(ExecutorEvent { executor, kind });
+                },
                 control: &control,
                 lease,
                 switch,

@@ -44,7 +44,7 @@ impl SchedulerCore {
         }
         // The peer may lack what the test needs, and this machine may have it. So a skip is in question as well.
         if let Place::Peer(peer) = &attempt.place
-            && (!attempt.as_expected() || attempt.is_skipped())
+            && (!attempt.as_expected() || attempt.is_skipped() || self.excuses.recall(&attempt))
             && !self.reruns.has(index)
         {
             let denial = attempt.denial();
@@ -88,7 +88,14 @@ impl SchedulerCore {
             self.count_attempt(index, counts, None, effects);
             return;
         }
-        let is_same = here.fails_on_baseline_too() || (here.is_skipped() && there.is_skipped());
+        if there.as_expected() && !there.is_skipped() {
+            // The test ran here only for a trial of the baseline, which says nothing about the peer.
+            self.update_doubt(&peer);
+            let counts = if here.is_skipped() { there } else { here };
+            self.count_attempt(index, counts, None, effects);
+            return;
+        }
+        let is_same = here.is_skipped() && there.is_skipped();
         let differs = here.as_expected() && !is_same;
         log::debug!("{test:?} was checked against {peer} (differs: {differs}, denial: {denial:?})");
         self.count_attempt(index, here, differs.then(|| Box::new(there)), effects);

@@ -69,7 +69,7 @@ impl SchedulerCore {
     }
 
     /// Whether all tests were found and each has its verdict.
-    fn is_complete(&self) -> bool {
+    pub(super) fn is_complete(&self) -> bool {
         !self.work_left() && self.leases.live() == 0 && self.unrun.is_empty()
     }
 

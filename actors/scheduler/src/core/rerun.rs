@@ -55,10 +55,11 @@ impl SchedulerCore {
             effects.push(notice);
         }
         // The attempt alone comes on top of the ordinary reruns, so it is granted before their limits are looked at.
-        let needs_solitude = self.needs_solitude(index, &attempt);
+        let is_final = attempt.as_expected() || self.excuses.covers(&attempt);
+        let needs_solitude = !is_final && self.needs_solitude(index, &attempt);
         if needs_solitude {
             self.reruns.solitary.insert(index);
-        } else if attempt.as_expected() || !self.is_run_again(index, attempt.retries(), effects) {
+        } else if is_final || !self.is_run_again(index, attempt.retries(), effects) {
             let earlier = self.reruns.take(index).unwrap_or_default().attempts;
             self.verdict(index, attempt, earlier, refuted, effects);
             return;
@@ -186,11 +187,10 @@ impl SchedulerCore {
         }
     }
 
-    /// Whether this attempt is a failure that must be repeated alone.
+    /// Whether this attempt, which has failed, must be repeated alone.
     fn needs_solitude(&self, index: Index, attempt: &Attempt) -> bool {
         self.reruns.disturbed.contains(&index)
             && matches!(attempt.ending, LeaseResult::Judged(_))
-            && !attempt.as_expected()
             && !(self.ending.has_begun() || self.table.is_done(index) || self.reruns.has(index))
     }
 

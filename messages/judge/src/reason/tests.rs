@@ -119,6 +119,40 @@ fn an_assertion_of_javascript_has_the_line_of_the_test_and_not_of_the_harness() 
 }
 
 #[test]
+fn the_reason_is_the_error_that_ended_the_test_and_not_one_that_it_caught() {
+    let fatal = "test/a.js:7: RangeError: fatal";
+    for earlier in [
+        "TypeError: caught\n    at f (/r/test/a.js:2:9)\n",
+        "TypeError: caught, without a stack\n",
+        "  ^\n\nTypeError: of a child\n    at /r/test/a.js:2:9\n\nNode.js v20.0.0\n",
+        "src/t.c:3:12: runtime error: overflow\n",
+    ] {
+        assert_reasons(&[(
+            &format!("{earlier}RangeError: fatal\n    at /r/test/a.js:7:1\n"),
+            fatal,
+        )]);
+    }
+    let caught = "TypeError: caught\n    at f (lib.js:2:9)\n";
+    assert_reasons(&[(&format!("{caught}the sum is 5\n"), "ended with exit code 1")]);
+
+    let mut failed = Failed::new("/r/test/a.js:7: RangeError: fatal\nf();\n^\n");
+    failed.output.stderr = Captured::whole(caught);
+    assert_eq!(failed.reason(), fatal);
+}
+
+#[test]
+fn a_reason_does_not_name_the_temporary_directory_of_its_run() {
+    for dir in [
+        "/tmp/flo-0a1b2c3d/compiled-3",
+        "$TMPDIR/flo/12",
+        r"C:\T\flo-0a1b2c3d\0",
+    ] {
+        let printed = format!("Error: cannot open '{dir}/x'\n    at f (lib.js:2:9)\n");
+        assert_reasons(&[(&printed, "Error: cannot open '$TMPDIR/x'")]);
+    }
+}
+
+#[test]
 fn a_native_check_has_its_own_file() {
     assert_reasons(&[
         (

@@ -7,6 +7,7 @@ mod assignment;
 mod confirmation;
 mod efficiency;
 mod endings;
+mod excuses;
 mod explanations;
 mod losses;
 mod relief;

@@ -359,7 +359,7 @@ forms! {
         /// Where it crashed or hung (`--stacks`).
         stacks: Option<StacksForm>,
         /// How the failure compares with `--baseline`: `new`, `already_failing`, `excused` (by `--baseline-ok`),
-        /// `flaky` or `not_started`.
+        /// `flaky`, or why it was not compared: `not_started`, `unknown` or `unaccepted`.
         baseline: Option<Word>,
     }
 

@@ -1,0 +1,117 @@
+//! `--baseline-ok`: the trial of the baseline, and the verdicts that wait for it.
+
+use flotilla_execution::executor::BaselineTrial;
+use flotilla_messages::Comparison;
+
+use super::*;
+
+/// Returns a run of this many tests with `--baseline-ok`, which only `executor` has joined.
+fn run_at(executor: ExecutorId, tests: u64) -> Run {
+    let mut run = Run::with(SchedulerOptions {
+        baseline_excuses: true,
+        confirm_failures: ConfirmFailures::All,
+        ..SchedulerOptions::default()
+    });
+    run.starts_at_once = true;
+    run.join(executor, 10);
+    run.find_last(plain(0..tests));
+    run
+}
+
+impl Run {
+    fn fail_as_the_baseline_does(&mut self) -> Effects {
+        let mut result = judged(Outcome::Fail, 10);
+        result.run.output.diagnosis_mut().baseline = Some(Comparison::AlreadyFailing);
+        self.end_oldest(HERE, result)
+    }
+
+    /// Passes a test here, which the baseline fails.
+    fn fail_trial(&mut self) {
+        let trial = BaselineTrial::Failed("a: no snapshot".into());
+        self.report(HERE, ExecutorEventKind::BaselineTried(trial));
+        self.pass(HERE);
+    }
+
+    /// Returns the comparisons of all verdicts so far, and whether each verdict is as expected.
+    fn comparisons(&self) -> Vec<(Comparison, bool)> {
+        let mut comparisons = Vec::new();
+        for attempt in self.all.final_attempts() {
+            if let LeaseResult::Judged(judged) = &attempt.ending
+                && let Some(comparison) = judged.run.output.comparison()
+            {
+                comparisons.push((comparison, attempt.as_expected()));
+            }
+        }
+        comparisons
+    }
+
+    fn is_refused(&self) -> bool {
+        let is_refusal = |effect: &Effect| matches!(effect, Effect::Tell(AggregatorMsg::Broken(_)));
+        self.all.iter().any(is_refusal)
+    }
+}
+
+#[test]
+fn an_excuse_waits_until_the_baseline_has_passed_a_test() {
+    let mut run = run_at(HERE, 9);
+    run.fail_as_the_baseline_does();
+    for _ in 0..4 {
+        run.fail_trial();
+    }
+    assert_eq!(run.comparisons(), []);
+    run.report(
+        HERE,
+        ExecutorEventKind::BaselineTried(BaselineTrial::Passed),
+    );
+    run.fail_as_the_baseline_does();
+    assert_eq!(run.comparisons(), [(Comparison::Excused, true); 2]);
+}
+
+#[test]
+fn a_baseline_is_refused_after_five_failed_trials_or_when_no_test_is_left() {
+    for (tests, trials) in [(9, 5), (3, 2)] {
+        let mut run = run_at(HERE, tests);
+        run.fail_as_the_baseline_does();
+        for _ in 0..trials {
+            assert!(!run.is_refused());
+            run.fail_trial();
+        }
+        assert!(run.is_refused());
+        assert_eq!(run.comparisons(), [(Comparison::Unaccepted, false)]);
+    }
+}
+
+#[test]
+fn without_a_passing_test_failures_are_excused_with_a_notice() {
+    let mut run = run_at(HERE, 1);
+    let effects = run.fail_as_the_baseline_does();
+    assert!(effects.notices()[0].starts_with("the baseline was not checked"));
+    assert_eq!(run.comparisons(), [(Comparison::Excused, true)]);
+    assert_eq!(effects.last(), Some(&over(&[], true)));
+}
+
+#[test]
+fn a_run_that_is_stopped_during_the_trial_excuses_nothing() {
+    let mut run = run_at(HERE, 2);
+    run.fail_as_the_baseline_does();
+    run.interrupt(false);
+    assert_eq!(run.comparisons(), [(Comparison::Unaccepted, false)]);
+    assert!(!run.is_refused());
+}
+
+#[test]
+fn five_tests_that_passed_on_a_peer_run_here_for_the_trial() {
+    let mut run = run_at(BOB, 8);
+    run.join(HERE, 10);
+    for _ in 0..8 {
+        run.pass(BOB);
+    }
+    assert_eq!(run.all.verdicts().len(), 3);
+    for _ in 0..5 {
+        run.fail_trial();
+    }
+    assert!(run.is_refused());
+    let verdicts = run.all.verdicts();
+    assert_eq!(verdicts.len(), 8);
+    assert!(verdicts.iter().all(|verdict| verdict.refuted.is_none()));
+}
