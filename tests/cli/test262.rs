@@ -43,6 +43,31 @@ fn fake_shell(tree: &Fixture) -> PathBuf {
 }
 
 #[test]
+fn a_reason_names_the_tests_file_and_not_the_one_that_was_put_together() {
+    let tree = checkout();
+    let shell = fake_shell(&tree);
+    let script = fs::read_to_string(&shell).unwrap();
+    tree.program(
+        "fake",
+        script.replace("TypeError: no'", "TypeError: no in '\"$2\""),
+    );
+    let shell = format!("--shell={}", shell.display());
+    let host = format!("--host={}", tree.path("fake.toml").display());
+    let all = tree.run(&[&shell, &host]).all();
+    let reasons = all
+        .lines()
+        .filter(|line| line.contains("uncaught TypeError: no in "));
+    let reasons: Vec<&str> = reasons.collect();
+    assert!(!reasons.is_empty(), "{all}");
+    assert!(
+        reasons
+            .iter()
+            .all(|line| !line.contains("flotilla-compiled")),
+        "{all}"
+    );
+}
+
+#[test]
 fn every_kind_of_test_has_its_verdict_on_the_built_in_shell() {
     let tree = checkout();
     let (ran, found) = outcomes(&tree, &[]);

@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 #![allow(clippy::expect_used, clippy::panic, reason = "likewise")]
 
+mod baseline;
 mod blobs;
 mod cables;
 mod changes;

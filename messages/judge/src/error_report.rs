@@ -94,10 +94,17 @@ impl<'t> ErrorReport<'t> {
         words.join(" ")
     }
 
+    /// Whether these words are printed before it.
+    pub(super) fn comes_after(&self, words: &str) -> bool {
+        String::from_utf8_lossy(&self.text[..self.whole().start()]).contains(words)
+    }
+
     /// Whether this is a further error after `earlier`. d8 repeats an error below the `^` that points into the source.
     fn follows(&self, earlier: &Self) -> bool {
         let start = self.whole().start();
-        start >= earlier.whole().end() && !self.text[..start].trim_ascii_end().ends_with(b"^")
+        let is_below_caret = self.text[..start].trim_ascii_end().ends_with(b"^");
+        let is_repetition = earlier.kind == Kind::Uncaught && is_below_caret;
+        start >= earlier.whole().end() && !is_repetition
     }
 
     /// Whether nothing but its stack and the like comes after the line on which it ends.
@@ -192,7 +199,10 @@ pub(super) fn own_patterns(case: &TestCase) -> Vec<Regex> {
 pub(super) fn lines_of_file(file: &str, text: &[u8]) -> Vec<usize> {
     let path = regex::escape(file).replace('/', r"[/\\]");
     // The stacks of mjsunit have `a.js 12:1`.
-    let Ok(pattern) = compile(&format!("{path}(?::([0-9]+)| ([0-9]+):)"), true) else {
+    let Ok(pattern) = compile(
+        &format!("(?:^|[^0-9A-Za-z_]){path}(?::([0-9]+)| ([0-9]+):)"),
+        true,
+    ) else {
         return Vec::new();
     };
     let places = pattern.captures_iter(text).map(|place| place.extract());

@@ -24,12 +24,19 @@ const CHILD_CRASHED: [i32; 6] = [132, 133, 134, 135, 136, 139];
 /// The end of a text that was too long for a reason or for a difference.
 const ELLIPSIS: &str = "...";
 
-/// The lines that say more about the build than about the failure: the frames of a script's stack, of which only the
-/// test's own lines count, and the last words of Node.js.
-static NOISE: LazyLock<Regex> = LazyLock::new(|| {
-    let frame = r"^\s+at .*(?:[\w>]:[0-9]+|\(native|<anonymous>|\(index [0-9]+)\)?(?: \{|,)?$";
+/// A frame of a script's stack, with the group `place` if it has a file and a line.
+static SCRIPT_FRAME: LazyLock<Regex> = LazyLock::new(|| {
+    let place = r"(?<place>[^\s(]+?:[0-9]+)(?::[0-9]+)?";
     constant_regex(&format!(
-        r"{frame}|^\s*$|^\s+\.\.\. [0-9]+ lines matching|^Node\.js v|^\(Use `"
+        r"^\s+at (?:.*?[ (])?(?:{place}|native|<anonymous>|index [0-9]+\))\)?(?: \{{|,)?$"
+    ))
+});
+
+/// A blank line, a frame of a native stack, or the last words of Node.js.
+static FILLER: LazyLock<Regex> = LazyLock::new(|| {
+    let frame = r"^\s*(?:#[0-9]+ +|[0-9]+: )0x|\[0x[0-9a-f]+\]$";
+    constant_regex(&format!(
+        r"^\s*$|{frame}|^\s+\.\.\. [0-9]+ lines matching|^Node\.js v|^\(Use `"
     ))
 });
 
@@ -157,13 +164,13 @@ impl Reader<'_> {
                 self.read_frames(text);
             }
             let start = match ending {
-                Some(ending) => {
+                Some(ending) if ending.kind != Kind::Printed || !is_end_known => {
                     self.read_ending(ending);
                     ending.whole().start()
                 }
                 // The rest of the output is what the test printed on its way to the error.
-                None if is_end_known => text.len(),
-                None => {
+                _ if is_end_known => text.len(),
+                _ => {
                     last_lines.extend(self.read_last_lines(stream, text));
                     0
                 }
@@ -238,7 +245,7 @@ impl Reader<'_> {
     /// Returns the last lines of a stream that does not end with an error.
     fn read_last_lines(&mut self, stream: &Captured, text: &[u8]) -> Vec<String> {
         let text = String::from_utf8_lossy(text);
-        let lines: Vec<&str> = text.lines().filter(|line| !NOISE.is_match(line)).collect();
+        let lines: Vec<&str> = text.lines().filter(|line| is_telling(line)).collect();
         let (earlier, last) = lines.split_at(lines.len().saturating_sub(LAST_LINES));
         // A test may report a failed check, and then many that pass.
         for line in earlier.iter().filter(|line| COMPLAINT.is_match(line)) {
@@ -253,22 +260,46 @@ impl Reader<'_> {
 
     /// Reads the lines of the test that a text names.
     fn read_places(&mut self, text: &[u8]) {
-        match self.case.source_file() {
-            Some(file) => {
-                let mut lines = error_report::lines_of_file(file, text);
-                // The depth that a recursion reaches depends on the build.
-                lines.dedup();
-                self.symptoms.own_lines.extend(lines);
-            }
+        let lossy = String::from_utf8_lossy(text);
+        let Some(file) = self.case.source_file() else {
             // The test is compiled into its program. Another line may be another assertion of the test, or the same
             // one in a file that was edited.
-            None => {
-                let text = String::from_utf8_lossy(text);
-                for line in text.lines().filter(|line| !line.trim().starts_with('#')) {
-                    self.symptoms.hints.extend(native_places(line));
-                }
+            for line in lossy.lines().filter(|line| !FILLER.is_match(line)) {
+                self.symptoms.hints.extend(native_places(line));
+            }
+            self.read_script_frames(&lossy, "");
+            return;
+        };
+        // Some engines leave out the directory.
+        let name = file.rsplit('/').next().unwrap_or(file);
+        let mut lines = error_report::lines_of_file(name, text);
+        // The depth that a recursion reaches depends on the build.
+        lines.dedup();
+        // Files beside the test may have its assertions. If no frame is known to be the test's, any may be.
+        let tests_dir = match file.find('/') {
+            Some(slash) if !lines.is_empty() => &file[..=slash],
+            _ => "",
+        };
+        self.read_script_frames(&lossy, tests_dir);
+        self.symptoms.own_lines.extend(lines);
+    }
+
+    /// Reads the places of those frames that are below `dir`, and not in Node's own modules.
+    fn read_script_frames(&mut self, text: &str, dir: &str) {
+        let mut places = Vec::new();
+        for frame in text.lines().filter_map(|line| SCRIPT_FRAME.captures(line)) {
+            let Some(place) = frame.name("place") else {
+                continue;
+            };
+            let place = self
+                .masks
+                .apply(place.as_str().trim_start_matches("file://"));
+            if place.starts_with(dir) && !place.starts_with("node:") {
+                places.push(place);
             }
         }
+        places.dedup();
+        self.symptoms.hints.extend(places);
     }
 
     /// Reads the top of a native stack, unless that of an earlier text is known.
@@ -328,9 +359,14 @@ fn kept_end(stream: &Captured) -> Vec<u8> {
     with_line_feeds(whole_lines.unwrap_or_default()).into_owned()
 }
 
+/// Whether a line is compared as text. Stacks are not: most of their frames say more of the build than of the failure.
+fn is_telling(line: &str) -> bool {
+    !FILLER.is_match(line) && !SCRIPT_FRAME.is_match(line)
+}
+
 fn masked_lines(text: &[u8], masks: &Masks) -> Vec<String> {
     let text = flotilla_messages::with_bytes_shown(text);
-    let lines = text.lines().filter(|line| !NOISE.is_match(line));
+    let lines = text.lines().filter(|line| is_telling(line));
     lines.map(|line| masks.apply(line)).collect()
 }
 

@@ -21,7 +21,7 @@ const PATH_REST: &str = r#"[^\s'"`:,;()<>\[\]]*"#;
 /// A place in native code, with the groups `name`, for the file without its directory, and `line`.
 static NATIVE_PLACE: LazyLock<Regex> = LazyLock::new(|| {
     let name = format!(r"[0-9A-Za-z_+.-]+\.(?:{NATIVE_SOURCE})");
-    let line = r"(?::|, line |\()(?<line>[0-9]+)(?::[0-9]+)?";
+    let line = r"(?::|, line )(?<line>[0-9]+)(?::[0-9]+)?";
     constant_regex(&format!(
         r"(?:(?:[A-Z]:)?{PATH_REST}[/\\])?(?<name>{name}){line}"
     ))
@@ -36,6 +36,8 @@ static RULES: LazyLock<Vec<(Regex, &str)>> = LazyLock::new(|| {
         (&*temporary, "$1<temporary>"),
         // Node's tests have a temporary directory for each slot, below the root.
         (r"\.tmp\.[0-9]+", ".tmp.N"),
+        // C's `assert` names its function, which says more than the file.
+        (r"\S+:N(: .+: Assertion )", "<source>$1"),
         // The lines of Node's own modules.
         (r"(\bnode:[\w/-]+):[0-9]+(?::[0-9]+)?", "$1:N"),
         // Process and thread ids, as sanitizers, Node, Rust and shells print them.
@@ -48,9 +50,10 @@ static RULES: LazyLock<Vec<(Regex, &str)>> = LazyLock::new(|| {
             ": N $1",
         ),
         (
-            r"(?i)\b(p?pid|tid|lwp|process(?: id)?)([ :=#]+)[0-9]+\b",
-            "$1${2}N",
+            r"(?i)\b((?:p?pid|tid|lwp|process id)[ :=#]+)[0-9]+\b",
+            "${1}N",
         ),
+        (r"(?i)\b(process )[0-9]{3,}\b", "${1}N"),
         // A number is an address if it is called one, or if it has the 44 to 48 bits of a pointer.
         (
             r"(?i)(\b(?:at|addr|address|pc|ip|sp|bp|ptr|pointer|object)[ :=]+|@ ?)0x[0-9a-f]+\b",
@@ -129,13 +132,15 @@ impl Masks {
 
     /// Masks one line.
     pub(super) fn apply(&self, line: &str) -> String {
-        let mut line = line.trim_end().to_owned();
+        // Sources go first, because an engine may have been built anywhere, such as in a temporary directory.
+        let mut line = NATIVE_PLACE
+            .replace_all(line.trim_end(), "$name:N")
+            .into_owned();
         for (pattern, replacement) in self.paths.iter().chain(RULES.iter()) {
             if let Cow::Owned(masked) = pattern.replace_all(&line, *replacement) {
                 line = masked;
             }
         }
-        let line = NATIVE_PLACE.replace_all(&line, "$name:N");
         MEASURE.replace_all(&line, unless_value).into_owned()
     }
 }

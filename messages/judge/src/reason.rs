@@ -104,7 +104,10 @@ impl FailedAttempt<'_> {
                 }
             }
         }
-        if !self.is_unexplained() {
+        let is_unexplained = self.is_unexplained();
+        // The judge of test262 quotes the first error of a stream, which the test may have caught.
+        let quoted = self.why.strip_prefix("uncaught ");
+        if !is_unexplained && quoted.is_none() {
             return None;
         }
         // The order of lines on two streams is not known. An error that is known to be fatal goes before one that the
@@ -113,13 +116,14 @@ impl FailedAttempt<'_> {
         let ending = printed
             .iter()
             .filter_map(|text| error_report::ending(text, exit))
-            .min_by_key(|report| (report.kind != Kind::Native, report.kind != Kind::Uncaught));
-        if let Some(ending) = ending {
-            return Some(ending.innermost());
+            .min_by_key(|report| (report.kind != Kind::Native, report.kind != Kind::Uncaught))
+            .map(ErrorReport::innermost);
+        if let Some(quoted) = quoted {
+            return ending.filter(|ending| ending.comes_after(quoted));
         }
-        // A test that goes on after an assertion does not end by a signal because of it.
-        if matches!(exit, Exit::Signal(_)) && self.crash(printed).is_some() {
-            return None;
+        // An assertion after which a test can go on explains no signal, except the abort with which it is made fatal.
+        if ending.is_some() || self.output.crashed() {
+            return ending;
         }
         printed
             .iter()

@@ -347,7 +347,7 @@ impl<'a> Attempt<'a> {
             return Ok(None);
         }
         let setup = self.setup();
-        let expected = expected_output(case, setup.launcher.root(), false)?;
+        let expected = expected_output(case, setup.launcher.root(), setup.exec.writes_expected)?;
         let expected = expected.as_deref();
         let compiled = self.start_afresh(case)?;
         let surroundings = Surroundings::new(case, self.lease, isolated, setup, self.scratch_dir)?;

@@ -99,11 +99,17 @@ fn values_and_the_lines_of_the_test_are_not_masked() {
         "cannot reach example.org:{80|81}",
         "Error: no\n    at /r/test/a.js:{3|4}:1",
         "Error: no\n    at check (/r/test/a.js:1:9)\n    at /r/test/a.js:{3|4}:1",
+        "Error: no\n    at f (a.js:{3|4}:1)",
         "Error: no\nsecond line {1|2}\n    at /r/test/a.js:3:1",
         "  ^\n\nAssertionError: no\n    at /r/test/a.js:3:1 {\n  actual: {1|2}\n}",
         &long,
     ];
     assert_likeness(FAILED, Different, &texts);
+    let in_other_files = [
+        "Error: no\n    at f (/r/test/helper.js:{3|4}:1)\n    at /r/test/a.js:3:1",
+        "Error: no\n    at f (bundle.js:{3|4}:1)",
+    ];
+    assert_likeness(FAILED, Unknown, &in_other_files);
     let [first, second] = [1, 2].map(|code| output(Exit::Code(code), "", ""));
     assert_eq!(compare(first, second), Different);
 }
@@ -124,11 +130,17 @@ fn only_the_error_that_ended_the_test_counts() {
     let uncaught = "  ^\n\nTypeError: x\n    at /r/test/a.js:1:1\n";
     for (stderr, stdout, expected) in [
         (caught, "/r/test/a.js:2: Error: {a|b}\nf()\n^\n", Different),
+        (
+            "Error: {a|b}\n    at a.js:1",
+            "a.js:2: Error: x\nf()\n^\n",
+            Same,
+        ),
         (caught, "not ok: {a|b}", Different),
         (caught, "{a|b}", Unknown),
         (uncaught, "{a|b}", Same),
     ] {
-        let [new, old] = versions(stdout).map(|stdout| output(FAILED, stderr, &stdout));
+        let [new, old] =
+            [0, 1].map(|side| output(FAILED, &versions(stderr)[side], &versions(stdout)[side]));
         assert_eq!(compare(new, old), expected, "{stderr}{stdout}");
     }
 }
@@ -156,7 +168,7 @@ fn another_line_of_a_compiled_test_may_be_another_assertion() {
 #[test]
 fn a_native_assertion_needs_no_stack() {
     let same = [
-        "{engine: ../src/a.c:10|engine.1: /b/src/a.c:12}: f: Assertion `n > 1' failed.\n",
+        "{engine: ../src/a.c:10|engine.1: /tmp/b/old.c:12}: f: Assertion `n > 1' failed.\n",
         "# Fatal error in ../../src/a.cc, line {5|7}\n# Check failed: x.\n#\n#Object: {1|2}\n",
     ];
     assert_likeness(ABORT, Same, &same);

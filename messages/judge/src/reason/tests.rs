@@ -138,6 +138,12 @@ fn the_reason_is_the_error_that_ended_the_test_and_not_one_that_it_caught() {
     let mut failed = Failed::new("/r/test/a.js:7: RangeError: fatal\nf();\n^\n");
     failed.output.stderr = Captured::whole(caught);
     assert_eq!(failed.reason(), fatal);
+
+    let mut test262 = Failed::new(&format!(
+        "{caught}RangeError: fatal\n    at /r/test/a.js:7:1\n"
+    ));
+    test262.why = "uncaught TypeError: caught".into();
+    assert_eq!(test262.reason(), fatal);
 }
 
 #[test]
