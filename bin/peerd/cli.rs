@@ -62,8 +62,6 @@ pub enum Command {
     Approve(ApproveArgs),
     /// Stop trusting a key, and block it even if others approve it.
     Revoke(RevokeArgs),
-    /// Replace this machine's key. Peers then trust the new key instead of the old one. The daemon must be stopped.
-    Rotate,
     /// Show everything known about other machines, such as who trusts whom through which keys. Also works without the daemon.
     Peers(PeersArgs),
     /// Show the daemon and its peers: which are usable, and what to do about the others.

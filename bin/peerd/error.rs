@@ -96,9 +96,6 @@ pub enum CommandError {
     /// A daemon runs; only it may change the files then.
     #[error("peerd has just started (pid {0}); try again")]
     Running(u32),
-    /// The key cannot be replaced while a daemon uses it.
-    #[error("peerd is using the key (pid {0}); run `peerd stop` first, or stop its service")]
-    KeyInUse(u32),
     /// No daemon runs.
     #[error("peerd is not running; start it with `peerd start`")]
     NotRunning,

@@ -103,7 +103,6 @@ fn run_command(home: &Home, command: Command) -> Result<(), CommandError> {
         Command::Fingerprint => print(&format!("{}\n", home.identity()?.fingerprint())),
         Command::Approve(args) => trust::approve(home, &args.key, args.force),
         Command::Revoke(args) => trust::revoke(home, &args.key),
-        Command::Rotate => rotate(home),
         Command::Peers(args) => trust::show_peers(home, &args),
         Command::Pair(args) => pair::pair(home, args.host.as_deref()),
         Command::Status(args) => trust::show_status(home, &args),
@@ -135,27 +134,6 @@ fn set_up(home: &Home) -> Result<(Identity, bool), CommandError> {
     let set_up = home.setup()?;
     home.write_new(config::NAME, CONFIGURATION)?;
     Ok(set_up)
-}
-
-/// Replaces the identity. A daemon is not restarted for it: its options, or its service, are not known here.
-fn rotate(home: &Home) -> Result<(), CommandError> {
-    home.identity()?;
-    let lock = home.lock()?;
-    if let Some(pid) = home.running(&lock)? {
-        return Err(CommandError::KeyInUse(pid));
-    }
-    let handover = home.rotate(&lock)?;
-    let old = handover.old();
-    let new = handover.successor();
-    print(&format!(
-        "old key: {old}\nnew key: {new}\n\
-         Run `peerd start`: the peers that it finds will trust the new key instead of the old one.\n\
-         Wait until they are ready before you rotate another machine: two new keys do not find each other.\n\
-         If the old key was stolen, also run this on the machines that approved it:\n  \
-         peerd approve {}\n  peerd revoke {}\n",
-        new.short(),
-        old.short()
-    ))
 }
 
 /// Starts the daemon, unless it runs already. On a new machine, the home is set up first.

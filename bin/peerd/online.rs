@@ -199,8 +199,6 @@ mod tests {
             link: LinkView::None,
             obstacle: None,
             remedy: None,
-            replaced: false,
-            inherits: None,
             revocation: None,
             refusal: None,
             performance: None,

@@ -349,13 +349,7 @@ pub fn returned_trust(peer: &PeerView, name: impl Fn(&Fingerprint) -> String) ->
 fn trust(peer: &PeerView) -> String {
     match peer.chain.as_slice() {
         [] => "not trusted".to_owned(),
-        [_] => match peer.inherits {
-            Some(old) => format!(
-                "trusted in place of {}, which was approved here",
-                old.short()
-            ),
-            None => "trusted: approved here".to_owned(),
-        },
+        [_] => "trusted: approved here".to_owned(),
         [through @ .., _] => format!("trusted through {}", joined(through, ToString::to_string)),
     }
 }

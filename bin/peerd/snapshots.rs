@@ -101,8 +101,6 @@ fn usable() -> PeerView {
         performance: Some(1200),
         name: Some("beta".into()),
         remedy: None,
-        replaced: false,
-        inherits: None,
         revocation: None,
         refusal: None,
     }

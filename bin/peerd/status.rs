@@ -209,11 +209,7 @@ pub fn text(
     for warning in &overview.warnings {
         line("warning", warning);
     }
-    let mut listed: Vec<PeerView> = peers
-        .iter()
-        .filter(|peer| !peer.replaced)
-        .cloned()
-        .collect();
+    let mut listed = peers.to_vec();
     let unknown = listed.iter().filter(|peer| peers::is_unknown(peer)).count();
     if listed.is_empty() {
         text.push_str(&format!("\n{}", peers::NOBODY));

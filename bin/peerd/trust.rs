@@ -72,9 +72,8 @@ fn confirm_if_revoked(
     let Some(revocation) = &peer.revocation else {
         return Ok(());
     };
-    let is_approved = peer.chain == [key] && peer.inherits.is_none();
-    // A replaced key is refused whatever the answer is.
-    if force || is_approved || peer.replaced {
+    let is_approved = peer.chain == [key];
+    if force || is_approved {
         return Ok(());
     }
     if io::stdin().is_terminal() {

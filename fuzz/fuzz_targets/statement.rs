@@ -1,13 +1,11 @@
 //! Feeds trust statements to their reader: raw bytes, a valid statement with changes, the same signed again by its
 //! issuer, and any content in a valid form. Nothing panics, and whatever opens was signed by its issuer.
-//! The same goes for the handovers that travel with statements.
 
 #![no_main]
 
 use ed25519_dalek::{Signature, SigningKey};
 use flotilla_fuzz::{altered, signed_again};
 use flotilla_messages::Fingerprint;
-use flotilla_messages::handover::Handover;
 use flotilla_messages::statement::{
     DOMAIN, LIFETIME, MAX_APPROVALS, MAX_BYTES, SignedStatement, Statement,
 };
@@ -18,10 +16,6 @@ const NOW: u64 = 1_700_000_000;
 fuzz_target!(|input: &[u8]| {
     let Some((choice, rest)) = input.split_first() else { return };
     let key = SigningKey::from_bytes(&[7; 32]);
-    let handover = Handover::sign(&SigningKey::from_bytes(&[6; 32]), &key);
-    if let Ok(opened) = Handover::open(&altered(&Handover::join([&handover]), rest)) {
-        assert_eq!(opened, handover);
-    }
     let approvals = (0..choice >> 4).map(|n| Fingerprint([n; 32]));
     let valid = Statement::new(key.verifying_key(), 7, NOW, approvals).sign(&key).expect("few approvals");
     let bytes = match choice % 4 {

@@ -32,7 +32,6 @@ pub mod file_times;
 pub mod fingerprint;
 #[cfg(any(test, feature = "for-tests"))]
 pub mod for_tests;
-pub mod handover;
 pub mod hash;
 pub mod inputs;
 pub mod judge;

@@ -1,5 +1,5 @@
-//! Attacks with keys on real daemons: clients that misuse the exchange of blobs, copied keys, rotations by thieves, and
-//! revoked keys that ask to be approved again.
+//! Attacks with keys on real daemons: clients that misuse the exchange of blobs, copied keys, and revoked keys that
+//! ask to be approved again.
 
 use std::fs;
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
@@ -54,10 +54,6 @@ fn until_usable(who: &Machine, whom: &Machine) {
 
 fn until_logged(machine: &Machine, words: &str) {
     until(words, || machine.log().contains(words));
-}
-
-fn until_shown(machine: &Machine, words: &str) {
-    until(words, || machine.done(&["status"]).contains(words));
 }
 
 fn until_warned(machine: &Machine, words: &str) {
@@ -280,121 +276,56 @@ fn twins_notice_each_other_but_a_replayed_datagram_raises_no_alarm() {
     }
 }
 
-#[actix_rt::test]
-async fn a_rotation_keeps_the_owner_in_and_shuts_the_thief_out_everywhere() {
-    let lan = Lan::new();
-    let [peer, owner, late] = [(); 3].map(|()| Machine::unprivileged());
-    befriend(&peer, &owner);
-    befriend(&peer, &late);
-    befriend(&late, &owner);
-    fs::write(peer.path("peerd.toml"), "[trust]\ntransitive = false\n").unwrap();
-    let thief = stolen_from(&owner);
-    lan.start(&peer);
-    assert!(admits(&peer, &thief).await);
-    // The peer misses the key in between.
-    owner.done(&["rotate"]);
-    assert!(
-        owner
-            .done(&["rotate"])
-            .contains(&format!("new key: {}", owner.name()))
-    );
-    lan.start(&owner);
-    until_usable(&peer, &owner);
-    until_usable(&owner, &peer);
-    assert!(!admits(&peer, &thief).await && !admits(&owner, &thief).await);
-    assert!(
-        peer.done(&["status"]).contains("1 of 2 peers ready"),
-        "replaced keys are no peers"
-    );
-    owner.refused(&["rotate"], 1, &["peerd stop"]);
-    // A machine that never meets the new key learns of it from what the peer has on disk.
-    owner.done(&["stop"]);
-    peer.done(&["stop"]);
-    lan.start(&peer);
-    lan.start(&late);
-    until("the handovers have spread", || {
-        late.peer(&key(&owner).to_string())["i_trust"] == true
+/// Runs `peerd pair` on both machines, and confirms the codes.
+fn pair(one: &Machine, other: &Machine) {
+    let mut sides = [one, other].map(|machine| {
+        let terminal = Terminal::new(120);
+        let child = terminal.start(&[], r#"exec "$@""#, &machine.command(&["pair"]));
+        (terminal, child)
     });
-    assert!(admits(&late, &owner).await && !admits(&late, &thief).await);
-    late.refused(&["approve", &thief.pem()], 1, &["replaced by"]);
+    for (terminal, _) in &mut sides {
+        terminal.until("it asks", |terminal| terminal.text().contains("[y/n]"));
+        terminal.type_keys(b"y\n");
+    }
+    for (terminal, child) in &mut sides {
+        assert_eq!(terminal.wait(child), Some(0), "{}", terminal.text());
+    }
 }
 
+/// Follows "Replace a stolen key" in docs/how-to/revoke-a-machine.md, while the thief's daemon runs.
 #[actix_rt::test]
-async fn a_thief_who_rotates_first_is_out_once_the_owner_rotates() {
+async fn revoking_and_pairing_again_keeps_the_owner_in_and_shuts_the_thief_out_everywhere() {
     let lan = Lan::new();
-    let peer = Machine::unprivileged();
-    let owner = Machine::unprivileged();
-    befriend(&peer, &owner);
+    let [owner, peer, distant] = [(); 3].map(|()| Machine::unprivileged());
+    befriend(&owner, &peer);
+    befriend(&peer, &distant);
     let thief = stolen_from(&owner);
-    thief.done(&["rotate"]);
-    lan.start(&peer);
-    lan.start(&thief);
-    until_usable(&peer, &thief);
-    owner.done(&["rotate"]);
-    lan.start(&owner);
-    until_warned(&peer, "one of two keys that claim to replace");
-    assert!(!admits(&peer, &thief).await && !admits(&peer, &owner).await);
-    peer.done(&["approve", &owner.pem()]);
-    until_warned(&owner, "was also replaced elsewhere");
-    assert!(
-        admits(&peer, &owner).await
-            && !admits(&peer, &thief).await
-            && !admits(&owner, &thief).await
-    );
-}
-
-#[test]
-fn a_thief_does_not_hide_by_rotating_and_is_not_recommended() {
-    let lan = Lan::new();
-    let peer = Machine::unprivileged();
-    let owner = Machine::unprivileged();
-    befriend(&peer, &owner);
-    let thief = stolen_from(&owner);
-    let old = key(&owner).short();
-    [&peer, &owner, &thief]
-        .into_iter()
-        .for_each(|machine| lan.start(machine));
-    until_warned(&peer, "two places");
-    owner.done(&["stop"]);
-    thief.done(&["stop"]);
-    thief.done(&["rotate"]);
-    lan.start(&thief);
-    until_usable(&peer, &thief);
-    until_shown(
-        &peer,
-        &format!("and then replaced by {}", key(&thief).short()),
-    );
-    assert!(
-        peer.done(&["peers"])
-            .contains(&format!("trusted in place of {old}"))
-    );
-    lan.start(&owner);
-    until_warned(&owner, "this machine's key was replaced elsewhere");
-    until_shown(&owner, "was replaced; run `peerd rotate` here");
-    until_shown(&peer, &format!("key {old} is still announced at"));
-    let said = [&["revoke", &old][..], &["status"], &["peers"]]
-        .map(|words| peer.done(words))
-        .concat();
-    assert!(
-        said.contains("which was revoked") && !said.contains("approve"),
-        "{said}"
-    );
-}
-
-#[test]
-fn one_approval_reunites_machines_that_rotated_at_the_same_time() {
-    let lan = Lan::new();
-    let one = Machine::unprivileged();
-    let other = Machine::unprivileged();
-    befriend(&one, &other);
-    let old = other.name();
-    for machine in [&one, &other] {
-        machine.done(&["rotate"]);
+    for machine in [&peer, &distant, &thief] {
         lan.start(machine);
     }
-    one.done(&["approve", &other.pem()]);
-    until_usable(&other, &one);
-    until("the old key is out", || one.peer(&old)["i_trust"] == false);
+    until_usable(&distant, &thief);
+    assert!(admits(&peer, &thief).await && admits(&distant, &thief).await);
+
+    let stolen = thief.name();
+    peer.done(&["revoke", &stolen]);
+    fs::remove_file(owner.home().key_file()).unwrap();
+    owner.done(&["setup"]);
+    lan.start(&owner);
+    assert_ne!(owner.name(), stolen);
+    assert!(
+        !admits(&peer, &owner).await,
+        "the new key is trusted before pairing"
+    );
+    pair(&owner, &peer);
+
+    for other in [&peer, &distant] {
+        until_usable(other, &owner);
+        until_usable(&owner, other);
+        assert!(admits(other, &owner).await && admits(&owner, other).await);
+    }
+    for machine in [&owner, &peer, &distant] {
+        assert!(!admits(machine, &thief).await);
+    }
 }
 
 /// Holds a link without a word, and reports whether it came up.
@@ -414,12 +345,11 @@ impl Handler<LinkNews<StatusMessage>> for Squatter {
 }
 
 #[actix_rt::test]
-async fn silent_strangers_do_not_block_a_rotation() {
+async fn silent_strangers_do_not_keep_a_new_machine_from_being_heard() {
     let lan = Lan::new();
     let peer = Machine::unprivileged();
-    let owner = Machine::unprivileged();
-    befriend(&peer, &owner);
-    owner.done(&["rotate"]);
+    let newcomer = Machine::unprivileged();
+    newcomer.done(&["approve", &peer.pem()]);
     lan.start(&peer);
     let port = peer.ports().unwrap().status;
     let settings = Rc::new(Settings::new(Hello::for_this_build(0)));
@@ -437,32 +367,10 @@ async fn silent_strangers_do_not_block_a_rotation() {
         );
         assert_eq!(is_up.recv().await, Some(true));
     }
-    lan.start(&owner);
-    until_usable(&peer, &owner);
-}
-
-#[actix_rt::test]
-async fn a_revoked_key_does_not_return_by_rotating_even_through_a_friend() {
-    let lan = Lan::new();
-    let [peer, friend, evil] = [(); 3].map(|()| Machine::unprivileged());
-    befriend(&peer, &friend);
-    befriend(&peer, &evil);
-    befriend(&friend, &evil);
-    let old = evil.name();
-    peer.done(&["revoke", &old]);
-    evil.done(&["rotate"]);
-    [&peer, &friend, &evil]
-        .into_iter()
-        .for_each(|machine| lan.start(machine));
-    until_usable(&friend, &evil);
-    until_usable(&peer, &friend);
-    until("the handover arrives", || {
-        peer.path(&format!("trusted/{old}.handover")).exists()
+    lan.start(&newcomer);
+    until("its statement arrives", || {
+        reason(&peer, &newcomer) == "not trusted, but trusts this machine"
     });
-    assert_ne!(peer.peer(&evil.name())["i_trust"], true);
-    assert!(!admits(&peer, &evil).await && admits(&friend, &evil).await);
-    friend.done(&["revoke", &old]);
-    assert!(!admits(&friend, &evil).await, "revoked after the rotation");
 }
 
 /// Returns anna, bob and carl. Carl has trusted bob through anna, until she revoked him.
@@ -512,9 +420,8 @@ fn every_machine_says_who_revoked_a_key_and_none_advises_approving_it() {
         assert!(!said.contains("peerd approve"), "{said}");
     }
 
-    // The revocation outlives the key that made it, and reaches a machine that never trusted bob.
+    // The revocation outlives a restart, and reaches a machine that never trusted bob.
     anna.done(&["stop"]);
-    anna.done(&["rotate"]);
     let dora = Machine::unprivileged();
     befriend(&anna, &dora);
     lan.start(&anna);

@@ -419,7 +419,7 @@ fn announced_keys_neither_bury_a_trusted_peer_nor_delay_announcements() {
         "{text}"
     );
 
-    // A machine that has rotated its key must hear this one before it can present the handover.
+    // An announcement tells machines without a link that there is a new statement, here one with a revocation.
     machine.done(&["revoke", &friend.name()]);
     let status: Value = serde_json::from_str(&machine.done(&["status", "--json"])).unwrap();
     listener

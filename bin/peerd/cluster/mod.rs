@@ -89,10 +89,8 @@ pub struct TurnedAway {
 impl Cluster {
     /// Puts the answers of a daemon together.
     pub fn new(now: u64, own: Overview, peers: Vec<PeerView>, activities: Activities) -> Self {
-        let (mut strangers, mut trusted): (Vec<_>, Vec<_>) = peers
-            .into_iter()
-            .filter(|peer| !peer.replaced)
-            .partition(|peer| peer.chain.is_empty());
+        let (mut strangers, mut trusted): (Vec<_>, Vec<_>) =
+            peers.into_iter().partition(|peer| peer.chain.is_empty());
         let names = distinct_names(&own, &trusted);
         let reporting: BTreeSet<_> = activities.neighbours.iter().map(|(key, _)| key).collect();
         trusted.sort_by_cached_key(|peer| {

@@ -564,7 +564,7 @@ fn obstacles(peers: &[PeerView], names: &PeerNames<'_>) -> Vec<PeerNews> {
         .map(|peer| (peer, names.name(peer)));
     let strangers = peers
         .iter()
-        .filter(|peer| peer.chain.is_empty() && peer.present && !peer.replaced);
+        .filter(|peer| peer.chain.is_empty() && peer.present);
     // A stranger may take the name of a trusted peer.
     let strangers = strangers.map(|peer| {
         (
@@ -766,8 +766,6 @@ mod tests {
             performance,
             name: None,
             remedy: None,
-            replaced: false,
-            inherits: None,
             revocation: None,
             refusal: None,
         };

@@ -284,7 +284,7 @@ pub struct Consequence {
     pub key: Fingerprint,
     /// `None`: the key is now trusted. Otherwise the reason why it no longer is.
     pub lost: Option<String>,
-    /// Whether it was revoked elsewhere or is a successor of a revoked key, and so may be a thief's.
+    /// Whether it was revoked elsewhere, and so may be a thief's.
     pub suspect: bool,
 }
 
@@ -441,10 +441,6 @@ pub struct PeerView {
     pub name: Option<String>,
     /// What the user can do about the obstacle, such as a command.
     pub remedy: Option<String>,
-    /// Whether the key has handed over, so that it no longer stands for a machine.
-    pub replaced: bool,
-    /// The key approved on this machine that it has replaced, if it is trusted only for that.
-    pub inherits: Option<Fingerprint>,
     /// The last time that it refused a run of this machine. That is no obstacle: the next run may be another kind.
     pub refusal: Option<RunRefusal>,
 }

@@ -3,7 +3,6 @@
 //! The first message of either side is [`TrustYouNow`](StatusMessage::TrustYouNow), and the only one if the other
 //! side's key is not trusted. A side that receives it over a link to a trusted key knows that it is trusted in turn,
 //! since otherwise the other side would have closed the link. So "do you trust me" needs no message.
-//! A machine that has replaced its key begins with [`Handovers`](StatusMessage::Handovers) instead.
 //!
 //! A link whose dialler set [`pairing`](crate::wire::Hello::pairing) in its Hello carries only
 //! [`Pairing`](StatusMessage::Pairing), in both directions.
@@ -15,7 +14,6 @@ use serde_bytes::ByteBuf;
 
 use super::activity::Activity;
 use crate::Fingerprint;
-use crate::handover::{HANDOVER_SIZE, MAX_HANDOVERS};
 use crate::pairing::PairingMessage;
 
 /// The port's number, unless it is configured.
@@ -34,13 +32,6 @@ pub enum StatusMessage {
     TrustYouNow(ByteBuf),
     /// The exact bytes of any key's statement: sent because it was requested, or is new.
     Statement(ByteBuf),
-    /// Keys that were replaced: first the sender's own, then all that it knows of, then each new one.
-    Handovers {
-        /// The exact bytes of [handovers](crate::handover), at most [`MAX_HANDOVERS`].
-        handovers: ByteBuf,
-        /// In a first message, the sender's own statement if there is room for it.
-        statement: Option<ByteBuf>,
-    },
     /// The serials of the statements that the sender has of trusted keys.
     Serials(Vec<Serial>),
     /// A request for the statements of these issuers, as far as the receiver has them.
@@ -100,7 +91,6 @@ impl StatusMessage {
         match self {
             Self::Serials(serials) => serials.len() <= MAX_ISSUERS,
             Self::Want(issuers) => issuers.len() <= MAX_ISSUERS,
-            Self::Handovers { handovers, .. } => handovers.len() <= MAX_HANDOVERS * HANDOVER_SIZE,
             // The reader of a statement checks its length first.
             Self::TrustYouNow(_) | Self::Statement(_) | Self::Load(_) | Self::Pairing(_) => true,
             Self::Ping | Self::Pong | Self::Twin(_) | Self::Watch(_) => true,

@@ -420,8 +420,6 @@ mod tests {
             performance: None,
             name: None,
             remedy: None,
-            replaced: false,
-            inherits: None,
             revocation: None,
             refusal: None,
         }

@@ -150,8 +150,6 @@ mod tests {
             performance: None,
             name: name.map(str::to_owned),
             remedy: None,
-            replaced: false,
-            inherits: None,
             revocation: None,
             refusal: None,
         }

@@ -394,7 +394,6 @@ impl LocalHandler {
         let ports = [socket, work, status, tcp];
         let mut warnings = self.info.warnings.clone();
         warnings.extend(shown.standings.unsaved_reason);
-        warnings.extend(shown.standings.warnings);
         warnings.extend(shown.warnings);
         Overview {
             fingerprint: self.info.fingerprint,

@@ -11,7 +11,7 @@ use flotilla_messages::port::local::{LinkFailure, LinkView};
 use flotilla_messages::wire::Versions;
 use flotilla_net::discovery::OwnState;
 use flotilla_net::membership::{LinkFeedback, Peer, Why};
-use flotilla_net::trust::{Decision, Hearsay, Standing};
+use flotilla_net::trust::{Decision, Hearsay};
 
 use super::neighbours::Neighbours;
 use super::table::{PeerRecord, RegistryTable};
@@ -165,8 +165,8 @@ impl RegistryCore {
     }
 
     /// The warnings about keys that were used in two places.
-    pub fn warnings(&self, standings: &[Standing]) -> Vec<String> {
-        self.twins.warnings(standings)
+    pub fn warnings(&self) -> Vec<String> {
+        self.twins.warnings()
     }
 
     /// The protocol versions spoken here.

@@ -24,7 +24,6 @@ use flotilla_runtime::{DeathWatch, reactor_now};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 
-use self::twins::replaced_but_present;
 use crate::DaemonEvent;
 use crate::status::{self, LinkReport};
 
@@ -439,13 +438,11 @@ impl PeerRegistry {
                 },
             );
         }
-        let mut warnings = self.core.warnings(&standings.keys);
-        warnings.extend(replaced_but_present(&peers));
         PeerSnapshot {
             peers,
             heard: census.map(|census| heard(&census)),
             standings,
-            warnings,
+            warnings: self.core.warnings(),
         }
     }
 }

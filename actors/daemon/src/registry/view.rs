@@ -6,7 +6,6 @@ use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{LinkFailure, LinkView, PeerView};
 use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::wire::Versions;
-use flotilla_net::link::KEY_REPLACED;
 use flotilla_net::membership::Why;
 use flotilla_net::trust::{DistrustReason, Revoked, Standing};
 use flotilla_os::date;
@@ -74,13 +73,6 @@ pub fn view(
             .as_ref()
             .and_then(|unusable| unusable.remedy.clone()),
         obstacle: unusable.map(|unusable| unusable.reason),
-        replaced: standing.is_some_and(|standing| {
-            standing
-                .trust
-                .as_ref()
-                .is_err_and(DistrustReason::is_replacement)
-        }),
-        inherits: standing.and_then(|standing| standing.inherits),
         refusal: seen.refusal.clone(),
         performance: seen.performance,
         name: seen.name(),
@@ -185,10 +177,6 @@ fn unusable(
         (Some(LinkView::Dialling), None) => because("connecting"),
         (Some(LinkView::Down { reason, cause }), None) => {
             let (reason, remedy) = match cause {
-                LinkFailure::Distrust if reason.contains(KEY_REPLACED) => (
-                    "says that this machine's key was replaced".to_owned(),
-                    Some("run `peerd rotate` here".to_owned()),
-                ),
                 // This machine may have been revoked, so an approval is not advised.
                 LinkFailure::Distrust if trusted_before(seen, standing, from.own) => {
                     ("no longer trusts this machine".to_owned(), None)
@@ -233,20 +221,6 @@ fn untrusted(key: Fingerprint, why: &DistrustReason, trusts_me: bool) -> Unusabl
                 key.short()
             )),
         },
-        DistrustReason::Replaced(_) | DistrustReason::ReplacedTwice(_) => Unusable {
-            reason: why.to_string(),
-            remedy: None,
-        },
-        DistrustReason::SucceedsBarred(_) => Unusable {
-            reason: format!("not trusted: {why}"),
-            remedy: None,
-        },
-        DistrustReason::Disputed(_) => Unusable {
-            reason: format!("not trusted: {why}"),
-            remedy: Some(format!(
-                "{command} only if `peerd fingerprint` prints that on the right machine"
-            )),
-        },
         other => Unusable {
             reason: format!("not trusted: {other}"),
             remedy: Some(command),
@@ -287,7 +261,6 @@ mod tests {
             trusts_me: None,
             barred: false,
             revoked: None,
-            inherits: None,
         }
     }
 

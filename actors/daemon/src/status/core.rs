@@ -18,7 +18,7 @@ use flotilla_messages::port::status::{
     Load, MAX_BYTES_TO_STRANGERS, Serial, StatusMessage, WatchMessage,
 };
 use flotilla_messages::wire::Hello;
-use flotilla_net::link::{Allowance, End, KEY_NOT_TRUSTED, KEY_REPLACED, LinkId};
+use flotilla_net::link::{Allowance, End, KEY_NOT_TRUSTED, LinkId};
 use flotilla_net::trust::{TrustInput, TrustOrder};
 use serde_bytes::ByteBuf;
 
@@ -177,11 +177,6 @@ pub enum Twin {
         /// The trusted peer that says so; `None` if the daemon has proved it here.
         witness: Option<Fingerprint>,
     },
-    /// Somebody else has handed over this machine's key.
-    Successor {
-        /// The trusted peer that says so.
-        witness: Fingerprint,
-    },
 }
 
 #[derive(Debug)]
@@ -227,12 +222,6 @@ pub struct StatusCore {
     own: Fingerprint,
     boot: Option<u64>,
     statement: Option<ByteBuf>,
-    /// The handovers that lead to this machine's key.
-    lineage: ByteBuf,
-    /// All handovers that are known here.
-    handovers: ByteBuf,
-    /// The old keys of those handovers.
-    replaced: BTreeSet<Fingerprint>,
     links: BTreeMap<LinkId, LiveLink>,
     dials: BTreeMap<Fingerprint, Dial>,
     last_number: u64,
@@ -264,9 +253,6 @@ impl StatusCore {
             own,
             boot,
             statement: None,
-            lineage: ByteBuf::new(),
-            handovers: ByteBuf::new(),
-            replaced: BTreeSet::new(),
             links: BTreeMap::new(),
             dials: BTreeMap::new(),
             last_number: 0,
@@ -465,13 +451,7 @@ impl StatusCore {
             return;
         };
         // Until the link is mutual, this machine may be a stranger to the peer.
-        let fits = self.fits_for_strangers(&statement);
-        let message = if !live.mutual && !self.lineage.is_empty() {
-            StatusMessage::Handovers {
-                handovers: self.lineage.clone(),
-                statement: fits.then_some(statement),
-            }
-        } else if live.mutual || fits {
+        let message = if live.mutual || fits_for_strangers(&statement) {
             StatusMessage::TrustYouNow(statement)
         } else {
             StatusMessage::Load(self.load)
@@ -483,11 +463,7 @@ impl StatusCore {
     fn large_statement(&self) -> Option<ByteBuf> {
         self.statement
             .clone()
-            .filter(|own| !self.fits_for_strangers(own))
-    }
-
-    fn fits_for_strangers(&self, statement: &ByteBuf) -> bool {
-        self.lineage.len() + statement.len() <= MAX_BYTES_TO_STRANGERS
+            .filter(|own| !fits_for_strangers(own))
     }
 
     fn message(&mut self, link: LinkId, message: StatusMessage, effects: &mut Vec<Effect>) {
@@ -500,29 +476,10 @@ impl StatusCore {
             return;
         }
         if live.stranger {
-            match message {
-                StatusMessage::TrustYouNow(bytes) => {
-                    effects.push(Effect::Trust(TrustInput::Statement { from: key, bytes }));
-                }
-                StatusMessage::Handovers {
-                    handovers,
-                    statement,
-                } => {
-                    effects.push(Effect::Trust(TrustInput::Handovers {
-                        from: key,
-                        handovers,
-                        statement,
-                    }));
-                }
-                _ => {}
+            if let StatusMessage::TrustYouNow(bytes) = message {
+                effects.push(Effect::Trust(TrustInput::Statement { from: key, bytes }));
             }
-            // If a thief has replaced the key, this is how its owner finds out.
-            let reason = if self.replaced.contains(&key) {
-                KEY_REPLACED
-            } else {
-                "key not trusted"
-            };
-            self.end_link(link, reason, effects);
+            self.end_link(link, "key not trusted", effects);
             return;
         }
         if let StatusMessage::Load(load) = message {
@@ -535,16 +492,6 @@ impl StatusCore {
         match message {
             StatusMessage::TrustYouNow(bytes) | StatusMessage::Statement(bytes) => {
                 effects.push(Effect::Trust(TrustInput::Statement { from: key, bytes }));
-            }
-            StatusMessage::Handovers {
-                handovers,
-                statement,
-            } => {
-                effects.push(Effect::Trust(TrustInput::Handovers {
-                    from: key,
-                    handovers,
-                    statement,
-                }));
             }
             StatusMessage::Serials(serials) => {
                 effects.push(Effect::Trust(TrustInput::Listed { from: key, serials }));
@@ -569,13 +516,6 @@ impl StatusCore {
     }
 
     fn became_mutual(&mut self, link: LinkId, key: Fingerprint, effects: &mut Vec<Effect>) {
-        if !self.handovers.is_empty() {
-            let message = StatusMessage::Handovers {
-                handovers: self.handovers.clone(),
-                statement: None,
-            };
-            effects.push(Effect::Send { link, message });
-        }
         if let Some(statement) = self.large_statement() {
             self.present(link, statement, effects);
         }
@@ -743,14 +683,8 @@ impl StatusCore {
 
         // The peer's Bye says whether it has withdrawn its trust.
         let revoked = matches!(end, End::ByeByPeer(reason) if reason.starts_with(KEY_NOT_TRUSTED));
-        let replaced = matches!(end, End::ByeByPeer(reason) if reason == KEY_REPLACED);
-        if replaced && !stranger {
-            effects.push(Effect::Report(LinkReport::Twin(Twin::Successor {
-                witness: key,
-            })));
-        }
         let mut reason = end.to_string();
-        let mut cause = if revoked || replaced {
+        let mut cause = if revoked {
             LinkFailure::Distrust
         } else {
             LinkFailure::Other
@@ -819,18 +753,6 @@ impl StatusCore {
                     self.present(link, statement.clone(), effects);
                 }
             }
-            TrustOrder::Lineage(lineage) => self.lineage = lineage,
-            TrustOrder::Handovers { all, new, replaced } => {
-                self.handovers = all;
-                self.replaced = replaced;
-                self.broadcast(
-                    &StatusMessage::Handovers {
-                        handovers: new,
-                        statement: None,
-                    },
-                    effects,
-                );
-            }
             TrustOrder::Tell { to, statement } => {
                 let message = StatusMessage::Statement(statement);
                 for key in to {
@@ -852,9 +774,6 @@ impl StatusCore {
                     Some(from) => self.tell(from, &message, effects),
                     None => self.broadcast(&message, effects),
                 }
-            }
-            TrustOrder::Close { key, reason } if reason.is_replacement() => {
-                self.close(key, KEY_REPLACED, effects);
             }
             TrustOrder::Close { key, reason } => {
                 let reason = format!("{KEY_NOT_TRUSTED}: {reason}");
@@ -930,6 +849,11 @@ impl StatusCore {
         };
         effects.push(Effect::Report(LinkReport::Shown { key, view }));
     }
+}
+
+/// Whether a statement may be sent to a peer that does not trust this machine.
+fn fits_for_strangers(statement: &ByteBuf) -> bool {
+    statement.len() <= MAX_BYTES_TO_STRANGERS
 }
 
 /// Has the trust store treat the links to this key as new, so that it sends its list of statements.

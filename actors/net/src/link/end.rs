@@ -28,8 +28,6 @@ impl fmt::Display for Stage {
 /// The reason in Bye if the other end's key has lost its trust. Another reason may follow after a colon. Both ends show
 /// it, so it names neither of them.
 pub const KEY_NOT_TRUSTED: &str = "key no longer trusted";
-/// The reason in Bye if the other end's key has signed a handover.
-pub const KEY_REPLACED: &str = "key was replaced";
 /// The reason in Bye if a daemon shuts down.
 pub const SHUTTING_DOWN: &str = "peerd is shutting down";
 

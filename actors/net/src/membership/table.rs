@@ -197,7 +197,7 @@ impl PeerTable {
     }
 
     /// Returns the number of present peers that are no strangers. Only they may make this machine quieter: anybody can make
-    /// up keys, and a machine that has rotated its key must hear this machine before it can present the handover.
+    /// up keys, and rarer announcements would delay the news of a revocation.
     pub(super) fn count_proven(&self) -> usize {
         self.proven
     }

@@ -23,13 +23,13 @@ pub struct Closure {
 }
 
 impl Closure {
-    /// Searches breadth first from `roots` (depth 1) along `approvals`, to at most `depth`. An approval reaches the key
-    /// that it `stands_for`, if any. Stops at `max_keys`, or earlier if they have [`MEAN_APPROVALS`] times as many
+    /// Searches breadth first from `roots` (depth 1) along `approvals`, to at most `depth`. An excluded key is neither
+    /// reached nor passed through. Stops at `max_keys`, or earlier if they have [`MEAN_APPROVALS`] times as many
     /// approvals; the nearest keys are always among them.
     pub fn reach<'a>(
         roots: impl Iterator<Item = Fingerprint>,
         approvals: impl Fn(&Fingerprint) -> Option<&'a [Fingerprint]>,
-        stands_for: impl Fn(&Fingerprint) -> Option<Fingerprint>,
+        is_excluded: impl Fn(&Fingerprint) -> bool,
         depth: u32,
         max_keys: usize,
     ) -> Self {
@@ -38,12 +38,12 @@ impl Closure {
         let mut take = |key: &Fingerprint, step, level: &mut BTreeSet<Fingerprint>| {
             if closure.steps.len() < max_keys
                 && spent < max_keys * MEAN_APPROVALS
-                && let Some(key) = stands_for(key)
-                && !closure.contains(&key)
+                && !is_excluded(key)
+                && !closure.contains(key)
             {
-                spent += approvals(&key).unwrap_or_default().len();
-                closure.steps.insert(key, step);
-                level.insert(key);
+                spent += approvals(key).unwrap_or_default().len();
+                closure.steps.insert(*key, step);
+                level.insert(*key);
             }
         };
         let mut level: BTreeSet<Fingerprint> = BTreeSet::new();
@@ -127,7 +127,7 @@ mod tests {
         Closure::reach(
             [key(1)].into_iter(),
             |key| edges.get(key).map(Vec::as_slice),
-            |k| is_excluded.iter().all(|n| key(*n) != *k).then_some(*k),
+            |k| is_excluded.iter().any(|n| key(*n) == *k),
             depth,
             max_keys,
         )
@@ -160,7 +160,7 @@ mod tests {
     #[test]
     fn keys_with_many_approvals_take_the_room_of_several() {
         let many = [key(1); 2 * MEAN_APPROVALS];
-        let closure = Closure::reach((1..9).map(key), |_| Some(&many[..]), |key| Some(*key), 9, 6);
+        let closure = Closure::reach((1..9).map(key), |_| Some(&many[..]), |_| false, 9, 6);
         assert_eq!(closure.keys().count(), 3);
     }
 

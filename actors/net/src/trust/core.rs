@@ -7,15 +7,13 @@ use std::ops::Range;
 
 use ed25519_dalek::VerifyingKey;
 use flotilla_messages::Fingerprint;
-use flotilla_messages::handover::Handover;
 use flotilla_messages::statement::{
     LIFETIME, MAX_APPROVALS, MAX_REVOCATIONS, Revocation, SKEW, SignedStatement, Statement,
 };
 
 use super::closure::{Closure, MEAN_APPROVALS};
 use super::effect::{Effect, Refusal, TrustRecord};
-use super::rotation::Successors;
-use super::standing::{DistrustReason, Revoked, WholeGraph};
+use super::standing::{Revoked, WholeGraph};
 
 /// How often this machine's statement is renewed, in seconds: daily, so that six renewals in a row may fail.
 pub const RENEWAL: u64 = 24 * 60 * 60;
@@ -81,10 +79,6 @@ pub struct State {
     pub barred: Vec<Fingerprint>,
     /// The latest statement of each issuer, including this machine's own and expired ones.
     pub statements: Vec<SignedStatement>,
-    /// The handovers that were received.
-    pub handovers: Vec<Handover>,
-    /// The handovers that lead to this machine's key, the oldest first.
-    pub lineage: Vec<Handover>,
 }
 
 /// An input of the core.
@@ -104,13 +98,6 @@ pub enum Input {
         from: Option<Fingerprint>,
         /// The received statement.
         statement: SignedStatement,
-    },
-    /// A handover was received.
-    Handover {
-        /// The key whose link it came over, trusted or not.
-        from: Fingerprint,
-        /// The received handover.
-        handover: Handover,
     },
     /// Someone claims that this key's current statement has this serial. Only a hint.
     Announced {
@@ -144,12 +131,6 @@ pub struct TrustCore {
     pub(super) statements: BTreeMap<Fingerprint, SignedStatement>,
     /// Statements of untrusted keys that trust this machine; each of them approves this machine's key.
     pub(super) strangers: BTreeMap<Fingerprint, SignedStatement>,
-    pub(super) successors: Successors,
-    pub(super) lineage: Vec<Handover>,
-    /// The replaced keys that approvals lead to, with their depth; computed together with `trusted`.
-    pub(super) replaced: BTreeMap<Fingerprint, u32>,
-    /// The successors of revoked and of disputed keys; computed together with `trusted`.
-    pub(super) suspects: BTreeMap<Fingerprint, DistrustReason>,
     /// The latest revocations of this machine, the oldest first.
     revocations: Vec<Revocation>,
     /// The keys that this machine or a trusted key has revoked; computed together with `trusted`.
@@ -161,7 +142,7 @@ pub struct TrustCore {
     live: BTreeSet<Fingerprint>,
     pub(super) trusted: Closure,
     /// The seconds since 1970 for which `trusted` holds and nothing is due; `None` if something has changed.
-    pub(super) settled: Option<Range<u64>>,
+    settled: Option<Range<u64>>,
 }
 
 impl TrustCore {
@@ -181,10 +162,6 @@ impl TrustCore {
             barred: state.barred.into_iter().collect(),
             statements: BTreeMap::new(),
             strangers: BTreeMap::new(),
-            successors: Successors::default(),
-            lineage: state.lineage.clone(),
-            replaced: BTreeMap::new(),
-            suspects: BTreeMap::new(),
             revocations: Vec::new(),
             revoked: BTreeMap::new(),
             issued: None,
@@ -195,9 +172,6 @@ impl TrustCore {
         };
         core.approvals.remove(&own_fingerprint);
         core.barred.remove(&own_fingerprint);
-        for handover in state.lineage.into_iter().chain(state.handovers) {
-            core.successors.insert(handover);
-        }
         for statement in state.statements {
             let issuer = statement.issuer();
             let serial = statement.content().serial;
@@ -226,10 +200,6 @@ impl TrustCore {
                 Ok(())
             }
             Input::Statement { from, statement } => self.statement(now, from, statement, effects),
-            Input::Handover { from, handover } => {
-                self.handover(from, handover, effects);
-                Ok(())
-            }
             Input::Announced { issuer, serial } => {
                 self.fetch_newer(issuer, serial, None, effects);
                 Ok(())
@@ -257,14 +227,7 @@ impl TrustCore {
     /// that were trusted before are not reported as newly trusted.
     pub fn compute_trusted(&mut self, now: u64) {
         self.trusted = self.closure(now, self.policy.limit());
-        self.find_withdrawn(now);
-    }
-
-    /// Computes which keys were replaced or revoked, given the trusted ones.
-    fn find_withdrawn(&mut self, now: u64) {
-        self.replaced = self.replaced_in_reach(now);
         self.revoked = self.find_revoked();
-        self.suspects = self.find_suspects();
     }
 
     /// Whether this key is trusted, as of the last input.
@@ -351,9 +314,6 @@ impl TrustCore {
         if key.is_weak() {
             return Err(Refusal::WeakKey(name));
         }
-        if let Some(how) = self.withdrawal(&name) {
-            return Err(Refusal::Withdrawn { key: name, how });
-        }
         if !self.approvals.contains_key(&name) {
             if self.approvals.len() >= MAX_APPROVALS {
                 return Err(Refusal::TooManyApprovals);
@@ -408,9 +368,6 @@ impl TrustCore {
         }
         if self.barred.contains(&issuer) {
             return Err(Refusal::Barred(issuer));
-        }
-        if let Some(how) = self.withdrawal(&issuer) {
-            return Err(Refusal::Withdrawn { key: issuer, how });
         }
         statement.check_time(now).map_err(Refusal::Time)?;
 
@@ -485,7 +442,7 @@ impl TrustCore {
             }
         }
         self.strangers.insert(issuer, statement);
-        if !known && !self.suspects.contains_key(&issuer) && !self.revoked.contains_key(&issuer) {
+        if !known && !self.revoked.contains_key(&issuer) {
             effects.push(Effect::TrustedBy(issuer));
         }
         Ok(())
@@ -590,7 +547,7 @@ impl TrustCore {
                 self.keep(statement, effects);
             }
         }
-        self.find_withdrawn(now);
+        self.revoked = self.find_revoked();
 
         // Losses come before gains, so that the links of a stolen key close first. Explaining a loss
         // takes a second search, which is spared if there is none.
@@ -639,14 +596,14 @@ impl TrustCore {
         Closure::reach(
             self.approvals.keys().copied(),
             |issuer| self.approved_by(now, issuer),
-            |key| self.stands_for(key),
+            |key| *key == self.own_fingerprint || self.barred.contains(key),
             depth,
             MAX_TRUSTED,
         )
     }
 
     /// Returns the approvals in this issuer's statement, if it is valid at `now`.
-    pub(super) fn approved_by(&self, now: u64, issuer: &Fingerprint) -> Option<&[Fingerprint]> {
+    fn approved_by(&self, now: u64, issuer: &Fingerprint) -> Option<&[Fingerprint]> {
         let statement = self
             .statements
             .get(issuer)
@@ -654,12 +611,12 @@ impl TrustCore {
         Some(&statement.content().approvals)
     }
 
-    /// Returns the approvals to publish. That of a key whose successor was revoked here is withdrawn too.
+    /// Returns the approvals to publish. A key is both approved and barred if its revocation was interrupted.
     fn own_approvals(&self) -> impl Iterator<Item = Fingerprint> {
         self.approvals
             .keys()
             .copied()
-            .filter(|key| self.stands_for(key).is_some())
+            .filter(|key| !self.barred.contains(key))
     }
 
     fn publish_is_due(&self, now: u64) -> bool {
@@ -769,8 +726,7 @@ impl TrustCore {
             return false;
         }
         let is_as_near = |key| self.trusted.depth(key).is_some_and(|other| other <= depth);
-        let is_own =
-            |key: &Fingerprint| *key == self.own_fingerprint && !self.successors.is_replaced(key);
+        let is_own = |key: &Fingerprint| *key == self.own_fingerprint;
         match self.approved_by(now, &issuer) {
             Some(before) => before == approvals,
             None => approvals.iter().all(|key| is_as_near(key) || is_own(key)),
@@ -815,14 +771,9 @@ impl TrustCore {
 // Another machine's revocation bars nothing here: otherwise one stolen key could shut all others
 // out. It is shown, so that nobody approves a stolen key again without knowing.
 impl TrustCore {
-    /// Returns the revocations that this machine has published last, under its key or a former one, and that still hold.
+    /// Returns the revocations that this machine has published last, and that still hold.
     fn published_revocations(&self) -> Vec<Revocation> {
-        let former = self
-            .lineage
-            .iter()
-            .rev()
-            .find_map(|handover| self.held(&handover.old()));
-        let Some(last) = self.issued().or(former.map(SignedStatement::content)) else {
+        let Some(last) = self.issued() else {
             return Vec::new();
         };
         last.revocations
@@ -868,7 +819,6 @@ impl TrustCore {
 
 #[cfg(test)]
 mod tests {
-    use flotilla_messages::handover::Handover;
     use flotilla_messages::statement::Statement;
 
     use super::*;
@@ -913,20 +863,12 @@ mod tests {
     }
 
     #[test]
-    fn neither_a_revoked_key_nor_its_successor_is_recommended() {
+    fn a_revoked_key_is_not_recommended() {
         let mut host = Host::with_chain();
-        let handover = Handover::sign(&secret(2), &secret(4));
-        host.hear(
-            NOW,
-            Input::Handover {
-                from: name(1),
-                handover,
-            },
-        );
         let effects = host.statement(NOW, revoking(1, &[], 2));
         assert!(effects.contains(&Effect::Distrust {
-            key: name(4),
-            reason: DistrustReason::SucceedsBarred(name(2))
+            key: name(2),
+            reason: DistrustReason::RevokedBy(name(1))
         }));
 
         let mut host = Host::with_chain();

@@ -1,11 +1,8 @@
 //! The decisions of the trust core: records for the disk, orders for links, and refusals.
 
-use std::collections::BTreeSet;
-
 use actix::Message;
 use ed25519_dalek::VerifyingKey;
 use flotilla_messages::Fingerprint;
-use flotilla_messages::handover::Handover;
 use flotilla_messages::port::status::{MAX_ISSUERS, Serial};
 use flotilla_messages::statement::{MAX_APPROVALS, SignedStatement, Statement, StatementError};
 use serde_bytes::ByteBuf;
@@ -28,8 +25,6 @@ pub enum TrustRecord {
     Statement(SignedStatement),
     /// This issuer's statement no longer needs to be kept.
     NoStatement(Fingerprint),
-    /// These are the handovers of this old key; none if they no longer need to be kept.
-    Handovers(Fingerprint, Vec<Handover>),
 }
 
 /// A decision of the core. Effects must be performed in the order in which they are given.
@@ -67,8 +62,6 @@ pub enum Effect {
         /// The signed statement.
         statement: SignedStatement,
     },
-    /// Send this handover to all peers, now and whenever one links.
-    Spread(Handover),
     /// Send this machine's statement and the serials of all others to this peer.
     Introduce(Fingerprint),
     /// Request this key's statement.
@@ -106,14 +99,6 @@ pub enum Refusal {
     /// The issuer was revoked here.
     #[error("{0} was revoked here; its statement is ignored")]
     Barred(Fingerprint),
-    /// The key has signed a handover: it can neither be approved nor approve others.
-    #[error("{key} is no longer valid: it was {how}")]
-    Withdrawn {
-        /// The old key.
-        key: Fingerprint,
-        /// What has replaced it.
-        how: DistrustReason,
-    },
     /// The statement has expired or is not valid yet.
     #[error(transparent)]
     Time(StatementError),
@@ -156,17 +141,6 @@ pub enum Refusal {
 pub enum TrustOrder {
     /// This is this machine's statement from now on: send it to all peers, and first on every new link.
     Own(ByteBuf),
-    /// These handovers lead to this machine's key: present them first on every new link.
-    Lineage(ByteBuf),
-    /// The known handovers have changed.
-    Handovers {
-        /// All of them, for peers that link from now on.
-        all: ByteBuf,
-        /// Those that the linked peers have not been sent.
-        new: ByteBuf,
-        /// The old keys of all of them.
-        replaced: BTreeSet<Fingerprint>,
-    },
     /// Send this statement to these peers.
     Tell {
         /// The keys of the receivers.

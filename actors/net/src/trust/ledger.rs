@@ -173,7 +173,6 @@ fn file(record: &TrustRecord) -> (u8, Fingerprint) {
         TrustRecord::Bar(key) | TrustRecord::NoBar(key) => (1, *key),
         TrustRecord::Statement(statement) => (2, statement.issuer()),
         TrustRecord::NoStatement(issuer) => (2, *issuer),
-        TrustRecord::Handovers(old, _) => (3, *old),
     }
 }
 

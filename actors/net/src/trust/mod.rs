@@ -26,8 +26,6 @@ mod core;
 mod effect;
 pub mod identity;
 mod ledger;
-mod rotation;
-
 #[cfg(test)]
 mod simulation;
 mod standing;

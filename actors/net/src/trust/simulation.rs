@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ed25519_dalek::SigningKey;
 use flotilla_messages::Fingerprint;
-use flotilla_messages::handover::Handover;
 use flotilla_messages::statement::{LIFETIME, SKEW, SignedStatement, Statement, StatementError};
 use proptest::prelude::*;
 
@@ -37,14 +36,13 @@ pub(super) struct Host {
     approvals: BTreeMap<Fingerprint, ed25519_dalek::VerifyingKey>,
     barred: BTreeSet<Fingerprint>,
     statements: BTreeMap<Fingerprint, SignedStatement>,
-    handovers: BTreeMap<Fingerprint, Vec<Handover>>,
     /// The trusted keys, as reported by [`Effect::Trust`] and [`Effect::Distrust`].
     told: BTreeSet<Fingerprint>,
     live: BTreeSet<Fingerprint>,
 }
 
 impl Host {
-    pub(super) fn new(policy: Policy) -> Self {
+    fn new(policy: Policy) -> Self {
         let core = TrustCore::new(secret(0).verifying_key(), policy, State::default());
         let mut host = Self {
             core,
@@ -52,7 +50,6 @@ impl Host {
             approvals: BTreeMap::new(),
             barred: BTreeSet::new(),
             statements: BTreeMap::new(),
-            handovers: BTreeMap::new(),
             told: BTreeSet::new(),
             live: BTreeSet::new(),
         };
@@ -100,9 +97,6 @@ impl Host {
                 }
                 Effect::Store(TrustRecord::Bar(key)) => assert!(self.barred.insert(key)),
                 Effect::Store(TrustRecord::NoBar(key)) => assert!(self.barred.remove(&key)),
-                Effect::Store(TrustRecord::Handovers(old, handovers)) => {
-                    self.handovers.insert(old, handovers);
-                }
                 Effect::Trust { key, chain } => {
                     assert_eq!(chain.last(), Some(&key));
                     assert!(self.told.insert(key));
@@ -113,10 +107,7 @@ impl Host {
                     self.live.remove(&key);
                 }
                 Effect::Push { to, .. } => assert!(to.iter().all(|key| self.live.contains(key))),
-                Effect::Fetch { .. }
-                | Effect::Spread(_)
-                | Effect::TrustedBy(_)
-                | Effect::Refused(_) => {}
+                Effect::Fetch { .. } | Effect::TrustedBy(_) | Effect::Refused(_) => {}
             }
         }
         effects
@@ -134,18 +125,16 @@ impl Host {
     }
 
     /// Returns the state that a restart reads from disk.
-    pub(super) fn state(&self) -> State {
+    fn state(&self) -> State {
         State {
             approvals: self.approvals.values().copied().collect(),
             barred: self.barred.iter().copied().collect(),
             statements: self.statements.values().cloned().collect(),
-            handovers: self.handovers.values().flatten().cloned().collect(),
-            lineage: Vec::new(),
         }
     }
 }
 
-pub(super) fn refusals(effects: &[Effect]) -> Vec<&Refusal> {
+fn refusals(effects: &[Effect]) -> Vec<&Refusal> {
     effects
         .iter()
         .filter_map(|effect| {

@@ -24,8 +24,6 @@ pub struct Standing {
     pub barred: bool,
     /// Who has revoked the peer, if that is known. It may be trusted all the same, unless it is barred.
     pub revoked: Option<Revoked>,
-    /// The key approved here that the peer has replaced, if it is trusted only for that.
-    pub inherits: Option<Fingerprint>,
 }
 
 /// What explains why keys are not trusted; computed once for all of them.
@@ -49,12 +47,7 @@ impl TrustCore {
         );
         let whole = self.whole_graph(now);
         keys.extend(whole.reached.keys());
-        keys.extend(
-            self.replaced
-                .keys()
-                .chain(self.suspects.keys())
-                .chain(self.revoked.keys()),
-        );
+        keys.extend(self.revoked.keys());
         keys.remove(&self.own_fingerprint);
         let backwards = self.trusting_keys(now);
         keys.into_iter()
@@ -67,7 +60,6 @@ impl TrustCore {
                 trusts_me: self.trusts_me(&backwards, &key),
                 barred: self.barred.contains(&key),
                 revoked: self.revoked.get(&key).copied(),
-                inherits: self.inherits(&key),
             })
             .collect()
     }
@@ -87,17 +79,11 @@ impl TrustCore {
 
     /// Returns why this key is not trusted, given that it is not.
     pub(super) fn distrust_reason(&self, whole: &WholeGraph, key: &Fingerprint) -> DistrustReason {
-        if let Some(reason) = self.withdrawal(key) {
-            return reason;
-        }
         if self.barred.contains(key) {
             return DistrustReason::Barred;
         }
         if let Some(revoked) = self.revoked.get(key) {
             return DistrustReason::RevokedBy(revoked.by);
-        }
-        if let Some(reason) = self.suspects.get(key) {
-            return reason.clone();
         }
         if let Some(keys) = whole.reached.depth(key) {
             let limit = self.policy.limit();
@@ -120,11 +106,9 @@ impl TrustCore {
     pub(super) fn trusting_keys(&self, now: u64) -> Closure {
         let mut approvers: BTreeMap<Fingerprint, Vec<Fingerprint>> = BTreeMap::new();
         for (issuer, statement) in self.statements.iter().chain(&self.strangers) {
-            if statement.check_time(now).is_ok() && !self.successors.is_replaced(issuer) {
-                let approvals = statement.content().approvals.iter();
-                for approved in approvals.filter_map(|key| self.successors.current(*key, |_| false))
-                {
-                    approvers.entry(approved).or_default().push(*issuer);
+            if statement.check_time(now).is_ok() {
+                for approved in &statement.content().approvals {
+                    approvers.entry(*approved).or_default().push(*issuer);
                 }
             }
         }
@@ -135,7 +119,7 @@ impl TrustCore {
                 .flatten()
                 .copied(),
             |key| approvers.get(key).map(Vec::as_slice),
-            |key| (*key != self.own_fingerprint).then_some(*key),
+            |key| *key == self.own_fingerprint,
             self.policy.limit(),
             MAX_TRUSTED,
         )
@@ -172,18 +156,6 @@ pub enum DistrustReason {
     /// The key was revoked by this trusted key.
     #[error("revoked by {}", .0.short())]
     RevokedBy(Fingerprint),
-    /// The key has handed over to this one.
-    #[error("replaced by {}", .0.short())]
-    Replaced(Fingerprint),
-    /// The key has handed over to both of these.
-    #[error("replaced by both {} and {}, so it was copied", .0[0].short(), .0[1].short())]
-    ReplacedTwice([Fingerprint; 2]),
-    /// The key is one of two successors of this key.
-    #[error("one of two keys that claim to replace {}", .0.short())]
-    Disputed(Fingerprint),
-    /// The key is a successor of this key, which was revoked here or by a trusted key.
-    #[error("replaces {}, which was revoked", .0.short())]
-    SucceedsBarred(Fingerprint),
     /// The key is reached only by a chain, and chains are off.
     #[error("approved only by a trusted key, and trust.transitive is off")]
     ChainsOff,
@@ -201,11 +173,4 @@ pub enum DistrustReason {
     /// No trusted key approves the key.
     #[error("not approved by any trusted key")]
     NotApproved,
-}
-
-impl DistrustReason {
-    /// Whether the key has handed over, so that no approval can bring it back.
-    pub fn is_replacement(&self) -> bool {
-        matches!(self, Self::Replaced(_) | Self::ReplacedTwice(_))
-    }
 }

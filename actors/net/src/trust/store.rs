@@ -7,7 +7,6 @@ use actix::{Actor, ActorContext, Context, Handler, Message, MessageResult, Recip
 use ed25519_dalek::VerifyingKey;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::fingerprint::key_from_bytes;
-use flotilla_messages::handover::{HANDOVER_SIZE, Handover, HandoverError};
 use flotilla_messages::port::local::Consequence;
 use flotilla_messages::port::status::{MAX_ISSUERS, Serial};
 use flotilla_messages::statement::SignedStatement;
@@ -115,15 +114,6 @@ pub enum TrustInput {
         /// The bytes as received.
         bytes: ByteBuf,
     },
-    /// Handovers were received from this key; nothing in them has been checked.
-    Handovers {
-        /// The key of the link they came over.
-        from: Fingerprint,
-        /// The bytes as received.
-        handovers: ByteBuf,
-        /// The statement that came with them.
-        statement: Option<ByteBuf>,
-    },
     /// A peer lists the statements it has.
     Listed {
         /// The peer that sent the list.
@@ -170,8 +160,6 @@ pub struct Standings {
     pub statement: Option<(u64, u64)>,
     /// Which change is not on disk, and why.
     pub unsaved_reason: Option<String>,
-    /// Warnings about handovers.
-    pub warnings: Vec<String>,
 }
 
 /// Stops the actor.
@@ -260,8 +248,6 @@ impl TrustStore {
                 {
                     let names: Vec<_> = through.iter().map(ToString::to_string).collect();
                     format!("through {}", names.join(", "))
-                } else if let Some(old) = self.ledger.core().inherits(key) {
-                    format!("in place of {old}")
                 } else {
                     "approved here".to_owned()
                 };
@@ -273,14 +259,6 @@ impl TrustStore {
                 log::info!(target: "trust", "no longer trusted: {key} ({reason})");
                 self.trusted.remove(*key);
                 self.decide(Decision::Distrusted(*key));
-            }
-            Effect::Spread(handover) => {
-                let old = handover.old();
-                let new = handover.successor();
-                if let Some(left_out) = self.log.pass(Instant::now(), Some(old)) {
-                    log::info!(target: "trust", "{old} has handed over to {new}{left_out}");
-                }
-                self.spread(Handover::join([handover]));
             }
             Effect::TrustedBy(key) => {
                 if let Some(left_out) = self.log.pass(Instant::now(), Some(*key)) {
@@ -296,44 +274,6 @@ impl TrustStore {
                 }
             }
         }
-    }
-
-    fn spread(&self, new: Vec<u8>) {
-        let all = Handover::join(self.ledger.core().handovers()).into();
-        let replaced = self.ledger.core().handovers().map(Handover::old).collect();
-        self.orders.do_send(TrustOrder::Handovers {
-            all,
-            new: new.into(),
-            replaced,
-        });
-    }
-
-    /// Handles those of the handovers that the core wants, up to the first bad one.
-    fn handovers(
-        &mut self,
-        from: Fingerprint,
-        bytes: &[u8],
-        context: &mut Context<Self>,
-    ) -> Result<(), HandoverError> {
-        for bytes in bytes.chunks(HANDOVER_SIZE) {
-            if !self
-                .ledger
-                .core()
-                .wants_handover(from, Handover::claimed(bytes)?)
-            {
-                continue;
-            }
-            let handover = Handover::open(bytes)?;
-            let before = self.ledger.core().takeover_warning();
-            self.input(Input::Handover { from, handover }, context);
-            let after = self.ledger.core().takeover_warning();
-            if after != before
-                && let Some(warning) = after
-            {
-                log::warn!(target: "trust", "{warning}");
-            }
-        }
-        Ok(())
     }
 
     fn tell_own(&self, statement: &SignedStatement) {
@@ -440,13 +380,6 @@ impl Actor for TrustStore {
     type Context = Context<Self>;
 
     fn started(&mut self, context: &mut Self::Context) {
-        let handovers = Handover::join(self.ledger.core().handovers());
-        if !handovers.is_empty() {
-            self.orders.do_send(TrustOrder::Lineage(
-                Handover::join(self.ledger.core().lineage()).into(),
-            ));
-            self.spread(handovers);
-        }
         // Sends the statement on disk first, because the tick may replace it with a new one.
         if let Some(statement) = self.ledger.published().cloned() {
             self.tell_own(&statement);
@@ -498,10 +431,7 @@ pub fn consequences(effects: &[Effect], but: &Fingerprint) -> Vec<Consequence> {
             suspect: false,
         }),
         Effect::Distrust { key, reason } if key != but => {
-            let suspect = matches!(
-                reason,
-                DistrustReason::SucceedsBarred(_) | DistrustReason::RevokedBy(_)
-            );
+            let suspect = matches!(reason, DistrustReason::RevokedBy(_));
             Some(Consequence {
                 key: *key,
                 lost: Some(reason.to_string()),
@@ -523,17 +453,6 @@ impl Handler<TrustInput> for TrustStore {
     fn handle(&mut self, input: TrustInput, context: &mut Self::Context) {
         match input {
             TrustInput::Statement { from, bytes } => self.statement(from, &bytes, context),
-            TrustInput::Handovers {
-                from,
-                handovers,
-                statement,
-            } => {
-                if let Err(error) = self.handovers(from, &handovers, context) {
-                    self.refused(Some(from), &error);
-                } else if let Some(bytes) = statement {
-                    self.statement(from, &bytes, context);
-                }
-            }
             TrustInput::Listed { from, serials } => {
                 let serials = serials
                     .into_iter()
@@ -594,11 +513,6 @@ impl Handler<GetStandings> for TrustStore {
                 .published()
                 .map(|own| (own.content().serial, own.content().expires)),
             unsaved_reason: self.unsaved_reason.clone(),
-            warnings: core
-                .takeover_warning()
-                .into_iter()
-                .chain(core.crowding_warning())
-                .collect(),
         })
     }
 }

@@ -352,7 +352,6 @@ impl Daemon {
                         ),
                     }
                 }
-                Trust(TrustInput::Handovers { .. }) => unreachable!("no key is rotated"),
                 Watch(..) => unreachable!("nobody watches"),
                 Trust(TrustInput::Listed { from, serials }) => {
                     let serials = serials

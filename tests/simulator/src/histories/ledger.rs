@@ -79,7 +79,6 @@ impl Ledger {
                 self.store(TrustRecord::NoStatement(new.issuer()));
                 self.state.statements.push(new);
             }
-            TrustRecord::Handovers(..) => unreachable!("no key is rotated"),
         }
     }
 

@@ -512,28 +512,6 @@ fn a_daemon_that_reaches_itself_is_not_its_own_twin() {
 }
 
 #[test]
-fn a_new_key_presents_its_handovers_even_if_its_statement_has_to_wait() {
-    let mut one = One::new(true);
-    let handovers = statement(192);
-    let large = statement(MAX_BYTES_TO_STRANGERS);
-    one.input(Input::Order(TrustOrder::Lineage(handovers.clone())));
-    one.input(Input::Order(TrustOrder::Own(large.clone())));
-    let sent = |message| Effect::Send {
-        link: THEIRS,
-        message,
-    };
-    assert_eq!(
-        one.up(THEIRS, Allowance::Full)[0],
-        sent(StatusMessage::Handovers {
-            handovers,
-            statement: None
-        })
-    );
-    let mutual = one.says(THEIRS, StatusMessage::Load(Load::default()));
-    assert!(mutual.contains(&sent(StatusMessage::TrustYouNow(large))));
-}
-
-#[test]
 fn silent_links_displace_no_chosen_neighbour_and_get_the_statement_when_they_give_way() {
     let mut one = One::new(true);
     let large = statement(MAX_BYTES_TO_STRANGERS + 1);

@@ -4,7 +4,6 @@
 //! |---|---|
 //! | `data/identity.key` | the private key, mode 0600 |
 //! | `data/mypubkey` | the fingerprint of its public key |
-//! | `data/lineage` | the latest handovers that lead to this machine's key |
 //! | `data/boot` | number of the daemon's last start, see [`Presence::boot`](flotilla_messages::Presence::boot) |
 //! | `data/lock` | an empty file, locked while a process changes the directory |
 //! | `data/hosts` | machines that were paired by their address, as `host:port` with the UDP port; one per line |
@@ -13,19 +12,18 @@
 //! | `data/metrics.token`, `data/logins/` | secrets of the page, mode 0600 |
 //! | `trusted/<fingerprint>.pem` | a key approved here, or this machine's own public key, to be given to others |
 //! | `trusted/<fingerprint>.statement` | the latest statement of this key, verified |
-//! | `trusted/<fingerprint>.handover` | the handover by which this key was replaced; two if it is disputed |
 //! | `barred/<fingerprint>` | a key revoked here; its PEM form if the key is known, otherwise empty |
 
 use std::error::Error;
 use std::fmt::Display;
 use std::fs::{self, File, OpenOptions};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::io;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use ed25519_dalek::VerifyingKey;
 use flotilla_messages::Fingerprint;
-use flotilla_messages::handover::{HANDOVER_SIZE, Handover, MAX_PRESENTED};
 use flotilla_messages::statement::{MAX_APPROVALS, MAX_BYTES, SignedStatement};
 
 use super::files::{PRIVATE, PUBLIC};
@@ -104,6 +102,10 @@ impl Home {
         self.root.join("trusted").join(format!("{key}.pem"))
     }
 
+    fn fingerprint_file(&self) -> PathBuf {
+        self.root.join("data/mypubkey")
+    }
+
     fn statement_file(&self, issuer: &Fingerprint) -> PathBuf {
         self.root
             .join("trusted")
@@ -119,7 +121,7 @@ impl Home {
     }
 
     /// Creates what is missing: directories, the identity, and the files about it. Never changes an existing key. The
-    /// second value is true if the identity is new.
+    /// second value is true if the identity is new. A home whose key was deleted keeps its approvals and its bars.
     ///
     /// # Errors
     /// [`HomeError`], also when the existing key cannot be used.
@@ -138,6 +140,7 @@ impl Home {
         let key_file = self.key_file();
         let mut created = false;
         if key_file.symlink_metadata().is_err() {
+            self.remove_former_public_key()?;
             let pem = Identity::generate()?.to_pem();
             created = files::create(&key_file, pem.as_bytes(), PRIVATE)?;
         }
@@ -150,7 +153,7 @@ impl Home {
     fn write_public_key(&self, identity: &Identity) -> Result<(), HomeError> {
         let name = identity.fingerprint();
         files::replace(
-            &self.root.join("data/mypubkey"),
+            &self.fingerprint_file(),
             format!("{name}\n").as_bytes(),
             PUBLIC,
         )?;
@@ -161,56 +164,18 @@ impl Home {
         )
     }
 
-    /// Replaces the identity by a new one, and returns the handover. The old private key is gone afterwards. No daemon may
-    /// be running. Whenever the machine stops, it has either the old key, or the new one with its handover.
-    ///
-    /// # Errors
-    /// [`HomeError`] when the key is not this user's own, or a file cannot be read or written.
-    pub fn rotate(&self, _: &Lock) -> Result<Handover, HomeError> {
-        let old = self.identity()?;
-        let new = Identity::generate()?;
-        let key_file = self.key_file();
-        // The owner could not read a key that root has written.
-        let owner = fs::metadata(&key_file)
-            .map_err(HomeError::io("read", &key_file))?
-            .uid();
-        if owner != rustix::process::geteuid().as_raw() {
-            return Err(HomeError::OtherOwner(key_file));
-        }
-        let handover = Handover::sign(old.signing_key(), new.signing_key());
-        let mut lineage = self.lineage(&old)?;
-        lineage.push(handover.clone());
-        lineage.drain(..lineage.len().saturating_sub(MAX_PRESENTED));
-        files::replace(&self.lineage_file(), &Handover::join(&lineage), PRIVATE)?;
-        // Under the new key, this file would be an approval.
-        files::remove(&self.trusted_file(&handover.old()))?;
-        files::replace(&key_file, new.to_pem().as_bytes(), PRIVATE)?;
-        self.write_public_key(&new)?;
-        // The old key's statement stays, because the new key takes over its revocations.
-        Ok(handover)
-    }
-
-    fn lineage_file(&self) -> PathBuf {
-        self.root.join("data/lineage")
-    }
-
-    /// Reads the handovers that lead to this identity.
-    fn lineage(&self, identity: &Identity) -> Result<Vec<Handover>, HomeError> {
-        let path = self.lineage_file();
-        let mut lineage = if path.exists() {
-            handovers(&path)?
-        } else {
-            Vec::new()
+    /// Removes the public half of a key whose private half was deleted. Under a new identity, that file would be an
+    /// approval of the former key, which may have been stolen.
+    fn remove_former_public_key(&self) -> Result<(), HomeError> {
+        let path = self.fingerprint_file();
+        let text = match fs::read_to_string(&path) {
+            Ok(text) => text,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            Err(error) => return Err(HomeError::io("read", &path)(error)),
         };
-        // An interrupted rotation leaves a handover to a key that was never saved. Nobody must learn of it.
-        let leads_here = |handover: &Handover| handover.successor() == identity.fingerprint();
-        lineage.truncate(
-            lineage
-                .iter()
-                .rposition(leads_here)
-                .map_or(0, |last| last + 1),
-        );
-        Ok(lineage)
+        let former = text.trim().parse().map_err(io::Error::other);
+        let former = former.map_err(HomeError::io("read", &path))?;
+        files::remove(&self.trusted_file(&former))
     }
 
     /// Writes a file of this name into the directory, unless one exists. Returns true if it was written.
@@ -333,13 +298,9 @@ impl Home {
     /// signature is verified.
     ///
     /// # Errors
-    /// [`HomeError`] when an approval does not match its file name: skipping it would withdraw it. Likewise when a
-    /// handover is damaged: skipping it would bring the old key back.
+    /// [`HomeError`] when an approval does not match its file name: skipping it would withdraw it.
     pub fn contents(&self, identity: &Identity) -> Result<Contents, HomeError> {
-        let mut state = State {
-            lineage: self.lineage(identity)?,
-            ..State::default()
-        };
+        let mut state = State::default();
         let mut warnings = Vec::new();
         let mut ignore = |path: &Path, why: &dyn Display| {
             warnings.push(format!("ignoring {}: {why}", path.display()));
@@ -355,7 +316,6 @@ impl Home {
                 _ if name.starts_with('.') => {}
                 Some((key, "pem")) if key == identity.fingerprint() => {}
                 Some((key, "pem")) => state.approvals.push(named_key(&path, key)?),
-                Some((_, "handover")) => state.handovers.extend(handovers(&path)?),
                 // A statement that is skipped can be fetched from its issuer again.
                 Some((issuer, "statement")) => match statement(&path, issuer) {
                     Ok(statement) => state.statements.push(statement),
@@ -415,14 +375,6 @@ impl Home {
                 statement.bytes(),
                 PUBLIC,
             ),
-            TrustRecord::Handovers(old, handovers) => {
-                let path = self.root.join("trusted").join(format!("{old}.handover"));
-                if handovers.is_empty() {
-                    files::remove(&path)
-                } else {
-                    files::replace(&path, &Handover::join(handovers), PUBLIC)
-                }
-            }
             TrustRecord::NoStatement(issuer) => files::remove(&self.statement_file(issuer)),
         }
     }
@@ -456,11 +408,4 @@ fn statement(path: &Path, issuer: Fingerprint) -> Result<SignedStatement, Box<dy
         return Err(format!("its issuer is {}", statement.issuer()).into());
     }
     Ok(statement)
-}
-
-/// Reads a file of handovers.
-fn handovers(path: &Path) -> Result<Vec<Handover>, HomeError> {
-    let bytes = files::read(path, false, MAX_PRESENTED * HANDOVER_SIZE)?;
-    let handovers: Result<_, _> = bytes.chunks(HANDOVER_SIZE).map(Handover::open).collect();
-    handovers.map_err(|error| HomeError::io("read", path)(std::io::Error::other(error)))
 }

@@ -472,23 +472,20 @@ fn a_file_is_checked_against_its_name() {
 }
 
 #[test]
-fn an_interrupted_rotation_is_forgotten_and_many_leave_a_short_lineage() {
+fn a_home_whose_key_was_deleted_keeps_its_decisions_and_does_not_approve_the_former_key() {
     let dir = tempfile::tempdir().unwrap();
     let home = Home::at(dir.path());
-    home.setup().unwrap();
-    let rotate = || home.rotate(&home.lock().unwrap()).unwrap();
-    let state = || home.contents(&home.identity().unwrap()).unwrap().state;
-    let mut made = vec![rotate()];
-    let key = fs::read(home.key_file()).unwrap();
-    let lost = rotate();
-    fs::write(home.key_file(), key).unwrap();
-    fs::remove_file(home.trusted_file(&lost.successor())).unwrap();
-    assert_eq!(state().lineage, made);
-    made.extend((0..8).map(|_| rotate()));
-    assert_eq!(state().lineage, made[1..]);
-    assert_eq!(
-        state().approvals,
-        [],
-        "no former key has become an approval"
-    );
+    let (former, _) = home.setup().unwrap();
+    let friend = SigningKey::from_bytes(&[1; 32]).verifying_key();
+    let enemy = Fingerprint([2; 32]);
+    home.store(&TrustRecord::Approval(friend)).unwrap();
+    home.store(&TrustRecord::Bar(enemy)).unwrap();
+
+    fs::remove_file(home.key_file()).unwrap();
+    let (identity, created) = home.setup().unwrap();
+    assert!(created);
+    assert_ne!(identity.fingerprint(), former.fingerprint());
+    let state = home.contents(&identity).unwrap().state;
+    assert_eq!(state.approvals, [friend]);
+    assert_eq!(state.barred, [enemy]);
 }
