@@ -19,7 +19,7 @@ use crate::kit::options::Listings;
 use crate::syntax::glob::Glob;
 
 /// The built-in host files. The first is for shells of unknown names, which are taken for forks of Node.
-const KINDS: [(&str, &str); 4] = [
+const KINDS: [(&str, &str); 3] = [
     (
         "node",
         include_str!("../../../conf/hosts/node-tests/node.toml"),
@@ -31,10 +31,6 @@ const KINDS: [(&str, &str); 4] = [
     (
         "deno",
         include_str!("../../../conf/hosts/node-tests/deno.toml"),
-    ),
-    (
-        "electron",
-        include_str!("../../../conf/hosts/node-tests/electron.toml"),
     ),
 ];
 
@@ -374,7 +370,7 @@ mod tests {
         };
         assert!(args("/opt/deno-2").starts_with("run -A") && args("bun").starts_with("run"));
         assert_eq!(
-            (args("/opt/denominator"), args("nsolid"), args("Electron")),
+            (args("/opt/denominator"), args("nsolid"), args("node")),
             Default::default()
         );
         assert!(
