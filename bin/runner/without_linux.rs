@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use flotilla_execution::pool::Permits;
 use flotilla_execution::sandbox::Sandbox;
-use flotilla_messages::port::local::TestDuration;
 use flotilla_messages::{
     ExitCode, ListCommand, ListOutput, ListRunner, PeerNews, Reporter, StartError,
 };
@@ -17,7 +16,6 @@ use flotilla_suites::Products;
 
 use super::config::settings::Settings;
 use super::error::AppError;
-use super::session::history::History;
 use super::tree::root::TreeRoot;
 
 /// Why there are no peers. A run that wants any is refused earlier.
@@ -76,7 +74,7 @@ impl Network {
         false
     }
 
-    pub async fn join(&mut self, _: &Request<'_>, _: Option<&History>) -> Result<(), AppError> {
+    pub async fn join(&mut self, _: &Request<'_>) -> Result<(), AppError> {
         Ok(())
     }
 
@@ -98,7 +96,7 @@ impl Network {
         0
     }
 
-    pub async fn close(self, _: Option<(String, Vec<TestDuration>)>) {}
+    pub async fn close(self) {}
 }
 
 pub fn show_peers(_: &Request<'_>) -> Result<ExitCode, AppError> {

@@ -2,10 +2,7 @@
 
 use flotilla_cluster::daemon_client::{AskError, Client, ConnectError};
 use flotilla_daemon::DaemonEvent;
-use flotilla_messages::port::local::{
-    Answer, Consequence, LocalMessage, MAX_DURATIONS, MAX_TEXT_LENGTH, PEERS_A_PAGE, Question,
-    TestDuration,
-};
+use flotilla_messages::port::local::{Answer, Consequence, LocalMessage, PEERS_A_PAGE, Question};
 
 use crate::harness::{Cluster, Polls, linked};
 use crate::visitor::{Visitor, name, stranger};
@@ -188,86 +185,6 @@ async fn approvals_and_revocations_report_their_consequences_for_other_keys() {
     );
     // A refusal is an answer like any other.
     client.overview().await.unwrap();
-    cluster.end().await;
-}
-
-#[actix_rt::test]
-async fn durations_are_kept_and_given_back_and_too_many_are_refused() {
-    let cluster = Cluster::start(1).await;
-    let mut client = cluster.client(0).await;
-    let tests: Vec<_> = (0..10)
-        .map(|test| TestDuration { test, millis: 5 })
-        .collect();
-    let inform = |configuration: String, tests| Question::InformDurations {
-        configuration,
-        tests,
-    };
-    let done = client
-        .ask(inform("x64.release".to_owned(), tests.clone()))
-        .await
-        .unwrap();
-    assert_eq!(done, Answer::Done);
-    // Another runner asks.
-    let mut other = cluster.client(0).await;
-    let asked = Question::Durations {
-        configuration: "x64.release".to_owned(),
-        after: Some(3),
-    };
-    let page = tests[4..].to_vec();
-    assert_eq!(
-        other.ask(asked).await.unwrap(),
-        Answer::Durations { page, more: false }
-    );
-    let many = vec![TestDuration { test: 1, millis: 1 }; MAX_DURATIONS + 1];
-    for (configuration, tests) in [
-        ("x".repeat(MAX_TEXT_LENGTH + 1), tests),
-        ("x".to_owned(), many),
-    ] {
-        let refused = client.ask(inform(configuration, tests)).await.unwrap_err();
-        assert!(matches!(refused, AskError::Refused(_)), "{refused}");
-    }
-    cluster.end().await;
-}
-
-#[actix_rt::test]
-async fn durations_outlive_the_daemon_and_a_damaged_file_does_not_stop_it() {
-    let mut cluster = Cluster::start(1).await;
-    let file = cluster.peers[0].home().path().join("data/durations.sqlite");
-    let tests: Vec<_> = (0..3000)
-        .map(|test| TestDuration { test, millis: 5 })
-        .collect();
-    assert!(!file.exists(), "nothing was told");
-    let mut client = cluster.client(0).await;
-    let inform = Question::InformDurations {
-        configuration: "c".to_owned(),
-        tests: tests.clone(),
-    };
-    assert_eq!(client.ask(inform.clone()).await.unwrap(), Answer::Done);
-    client.close().await;
-    for round in 0..2 {
-        cluster.down(0).await;
-        if round == 1 {
-            // The write-ahead log would restore the file.
-            std::fs::remove_file(file.with_file_name("durations.sqlite-wal")).unwrap();
-            std::fs::write(&file, "no database".repeat(1000)).unwrap();
-        }
-        cluster.up(0).await;
-        let mut client = cluster.client(0).await;
-        if round == 0 {
-            // The durations are read while the daemon already answers.
-            let mut polls = Polls::new();
-            while client.durations("c").await.unwrap() != tests {
-                assert!(polls.next().await, "durations are not known again");
-            }
-        } else {
-            assert_eq!(client.durations("c").await.unwrap(), []);
-            assert_eq!(client.ask(inform.clone()).await.unwrap(), Answer::Done);
-        }
-        client.close().await;
-    }
-    cluster.down(0).await;
-    assert!(file.with_file_name("durations.sqlite.damaged-1").exists());
-    assert_ne!(std::fs::read(&file).unwrap()[..11], *b"no database");
     cluster.end().await;
 }
 

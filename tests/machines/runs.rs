@@ -82,48 +82,6 @@ fn the_demo_is_green_on_a_peers_built_in_shell() {
 }
 
 #[test]
-fn a_fresh_build_learns_durations_from_the_own_daemon_even_after_its_restart() {
-    let own = Machine::running();
-    let scripts = [
-        ("a", "exit 0"),
-        ("b", "sleep 0.4"),
-        ("c", "sleep 0.2"),
-        ("d", "exit 0"),
-    ];
-    let placed = |tree: &Fixture| {
-        let ran = Ran(runner(
-            &own,
-            &tree.root(),
-            &["-j1", "--variants=default", "--explain"],
-        )
-        .output()
-        .unwrap());
-        assert_eq!(
-            (ran.code(), ran.stderr().as_str()),
-            (Some(0), ""),
-            "{}",
-            ran.all()
-        );
-        let name = |line: &str| {
-            Some(
-                line.strip_prefix("scheduled mjsunit/")?
-                    .split(' ')
-                    .next()?
-                    .to_owned(),
-            )
-        };
-        ran.stdout().lines().filter_map(name).collect::<Vec<_>>()
-    };
-    assert_eq!(placed(&Fixture::with(&scripts)), ["a", "b", "c", "d"]);
-    // Another tree, whose own history is empty.
-    assert_eq!(placed(&Fixture::with(&scripts))[..2], ["b", "c"]);
-    own.done(&["stop"]);
-    assert_eq!(placed(&Fixture::with(&scripts)), ["a", "b", "c", "d"]);
-    own.start(&[]);
-    assert_eq!(placed(&Fixture::with(&scripts))[..2], ["b", "c"]);
-}
-
-#[test]
 fn a_run_on_a_peer_is_replayed_and_no_log_has_what_env_passed_to_it() {
     let (peer, own) = two_with(&["--set", "log.level=trace"]);
     let address = peer.ports().unwrap().work.to_string();

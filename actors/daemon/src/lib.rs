@@ -19,7 +19,7 @@
 //! other by comparing a code. A worker ([`serve_runner`]) is the Work port alone, for the runner that
 //! started it.
 //!
-//! Threads: the main arbiter, and one each for trust, input stores, discovery's sockets and durations.
+//! Threads: the main arbiter, and one each for trust, input stores and discovery's sockets.
 //!
 //! Invariants: when an actor dies, the daemon ends; only keys that are trusted at the moment can have tests run.
 

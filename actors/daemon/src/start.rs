@@ -245,7 +245,6 @@ impl Daemon {
             warnings,
             confinement: extent,
             name: MachineName::new(&settings.name).shown(),
-            durations: home.path().join("data/durations.sqlite"),
         };
         let for_local = LocalDependencies {
             trust: trust.clone(),

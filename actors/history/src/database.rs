@@ -19,7 +19,7 @@ use rusqlite::{Connection, ErrorCode, OpenFlags, Transaction, TransactionBehavio
 /// The format of a kind of file.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Schema {
-    /// Distinguishes our kinds of file from each other and from those of other programs (PRAGMA application_id).
+    /// Distinguishes our files from those of other programs (PRAGMA application_id).
     pub application: i32,
     /// The version that this program writes (PRAGMA user_version).
     pub version: i32,

@@ -179,7 +179,7 @@ pub struct Mean {
 
 impl Mean {
     /// Restores a mean that was stored. Values that cannot be a mean result in an empty one.
-    pub fn from_stored(millis: f64, samples: i64) -> Self {
+    pub(crate) fn from_stored(millis: f64, samples: i64) -> Self {
         let sane =
             millis.is_finite() && millis >= 0.0 && millis <= f64::from(u32::MAX) && samples > 0;
         if !sane {
@@ -196,7 +196,7 @@ impl Mean {
 
     /// Returns the mean after one more run of this many milliseconds.
     #[must_use]
-    pub fn with(self, millis: u32) -> Self {
+    pub(crate) fn with(self, millis: u32) -> Self {
         let samples = (self.samples + 1).min(MAX_SAMPLES);
         // Rounding must not make it negative.
         let mean = (self.millis + (millis as f32 - self.millis) / samples as f32).max(0.0);

@@ -79,10 +79,9 @@ fn start(path: &Path) -> HistoryWriter {
     .unwrap()
 }
 
-/// Records `noted` in the history as one run does, from its start to its end.
-fn run(path: &Path, noted: &[NewVerdict]) -> Kept {
+/// Records `noted` in the history as one run does, from its start to its end. Returns the notices.
+fn run(path: &Path, noted: &[NewVerdict]) -> Vec<String> {
     let writer = start(path);
-    writer.keep_durations();
     let mut recorder = writer.recorder(TestName::clone);
     for noted in noted {
         recorder.event(&finished(noted));
@@ -147,10 +146,9 @@ fn what_a_run_came_to_is_known_to_the_next() {
         &path,
         &[noted("a", Outcome::Pass, 100), noted("b", Outcome::Fail, 7)],
     );
-    assert_eq!(first.notices, Vec::<String>::new());
-    assert_eq!(first.durations.len(), 2);
+    assert_eq!(first, Vec::<String>::new());
     let second = run(&path, &[noted("a", Outcome::Crash, 300)]);
-    assert_eq!(second.notices, Vec::<String>::new());
+    assert_eq!(second, Vec::<String>::new());
     assert_eq!(expected(&path, "a"), Some(Duration::from_millis(200)));
     assert_eq!(expected(&path, "c"), None);
     let a = place.db().record("a").unwrap().unwrap();
@@ -187,7 +185,7 @@ fn reading_ends_when_nobody_is_waiting() {
 #[test]
 fn a_run_of_no_tests_makes_no_file() {
     let place = Place::new();
-    assert_eq!(run(&place.path(), &[]).notices, Vec::<String>::new());
+    assert_eq!(run(&place.path(), &[]), Vec::<String>::new());
     assert!(!place.path().exists());
 }
 
@@ -244,9 +242,9 @@ fn a_damaged_file_is_set_aside_and_the_next_one_is_written() {
             "no database at all, but long enough to be looked at as if it were one".repeat(99),
         )
         .unwrap();
-        let kept = run(&path, &[noted("a", Outcome::Pass, 100)]);
-        assert_eq!(kept.notices.len(), 1, "{:?}", kept.notices);
-        let said = &kept.notices[0];
+        let notices = run(&path, &[noted("a", Outcome::Pass, 100)]);
+        assert_eq!(notices.len(), 1, "{notices:?}");
+        let said = &notices[0];
         assert!(
             said.contains("starting a new history: ") && said.contains("is damaged"),
             "{said}"
@@ -273,19 +271,18 @@ fn damage_within_a_file_is_found_when_it_is_read_or_written() {
     let many: Vec<_> = (0..3000)
         .map(|number| noted(&format!("a/{number}"), Outcome::Pass, 100))
         .collect();
-    assert_eq!(run(&path, &many).notices, Vec::<String>::new());
+    assert_eq!(run(&path, &many), Vec::<String>::new());
     place.sql("PRAGMA wal_checkpoint(TRUNCATE)");
     let mut bytes = fs::read(&path).unwrap();
     let length = bytes.len();
     // Everything after the first pages.
     bytes[16_384..length].fill(0xa5);
     fs::write(&path, bytes).unwrap();
-    let kept = run(&path, &many[..10]);
-    assert_eq!(kept.notices.len(), 1, "{:?}", kept.notices);
+    let notices = run(&path, &many[..10]);
+    assert_eq!(notices.len(), 1, "{notices:?}");
     assert!(
-        kept.notices[0].contains("history.sqlite.damaged-1"),
-        "{:?}",
-        kept.notices
+        notices[0].contains("history.sqlite.damaged-1"),
+        "{notices:?}"
     );
     assert_eq!(place.db().last_results(&|| true).unwrap().len(), 10);
 }
@@ -315,9 +312,9 @@ fn a_newer_format_and_another_programs_file_are_left_alone() {
         place.sql(sql);
         place.sql("PRAGMA wal_checkpoint(TRUNCATE)");
         let before = fs::read(place.path()).unwrap();
-        let kept = run(&place.path(), &[noted("a", Outcome::Pass, 100)]);
-        assert_eq!(kept.notices.len(), 1, "{:?}", kept.notices);
-        assert!(kept.notices[0].contains(said), "{:?}", kept.notices);
+        let notices = run(&place.path(), &[noted("a", Outcome::Pass, 100)]);
+        assert_eq!(notices.len(), 1, "{notices:?}");
+        assert!(notices[0].contains(said), "{notices:?}");
         assert_eq!(fs::read(place.path()).unwrap(), before, "{said}");
         assert!(!place.names().iter().any(|name| name.contains("damaged")));
     }
@@ -334,17 +331,15 @@ fn a_locked_file_is_read_and_unsaved_results_are_reported() {
     let holder = Connection::open(&path).unwrap();
     holder.execute_batch("BEGIN IMMEDIATE").unwrap();
     assert_eq!(expected(&path, "a"), Some(Duration::from_millis(100)));
-    let kept = run(&path, &[noted("a", Outcome::Pass, 300)]);
-    assert_eq!(kept.notices.len(), 1, "{:?}", kept.notices);
+    let notices = run(&path, &[noted("a", Outcome::Pass, 300)]);
+    assert_eq!(notices.len(), 1, "{notices:?}");
     assert!(
-        kept.notices[0].contains("another process has locked"),
-        "{:?}",
-        kept.notices
+        notices[0].contains("another process has locked"),
+        "{notices:?}"
     );
-    assert_eq!(kept.durations.len(), 1, "the daemon is told all the same");
     holder.execute_batch("ROLLBACK").unwrap();
     assert_eq!(
-        run(&path, &[noted("a", Outcome::Pass, 300)]).notices,
+        run(&path, &[noted("a", Outcome::Pass, 300)]),
         Vec::<String>::new()
     );
     assert_eq!(expected(&path, "a"), Some(Duration::from_millis(200)));
@@ -372,11 +367,11 @@ fn a_directory_that_cannot_be_created_is_reported_once() {
     let place = Place::new();
     let file = place.0.path().join("file");
     fs::write(&file, "").unwrap();
-    let kept = run(
+    let notices = run(
         &file.join("history.sqlite"),
         &[noted("a", Outcome::Pass, 100)],
     );
-    assert_eq!(kept.notices.len(), 1, "{:?}", kept.notices);
+    assert_eq!(notices.len(), 1, "{notices:?}");
 }
 
 #[test]
@@ -388,14 +383,9 @@ fn a_file_that_is_locked_for_too_long_costs_bounded_memory() {
     let many: Vec<_> = (0..110_000)
         .map(|number| noted(&number.to_string(), Outcome::Pass, 1))
         .collect();
-    let kept = run(&place.path(), &many);
+    let notices = run(&place.path(), &many);
     let lost = "10000 results were not saved in the history: its file was locked for too long";
-    assert!(
-        kept.notices.iter().any(|notice| notice == lost),
-        "{:?}",
-        kept.notices
-    );
-    assert_eq!(kept.durations.len(), many.len());
+    assert!(notices.iter().any(|notice| notice == lost), "{notices:?}");
 }
 
 /// What an interrupted run did not get to was forgotten, so that nothing was left to rerun.
@@ -445,12 +435,12 @@ fn a_file_from_before_the_first_release_is_not_read_and_is_set_aside() {
             "PRAGMA application_id = 0x464c6869; PRAGMA user_version = {version}"
         ));
         assert!(HistoryReader::open(&place.path()).unwrap().is_none());
-        let kept = run(&place.path(), &[noted("a", Outcome::Pass, 300)]);
+        let notices = run(&place.path(), &[noted("a", Outcome::Pass, 300)]);
         let notice = format!(
             "starting a new history: {} has the format of an earlier build; the old file is now history.sqlite.old-1",
             place.path().display()
         );
-        assert_eq!(kept.notices, [notice]);
+        assert_eq!(notices, [notice]);
         let record = place.db().record("a").unwrap().unwrap();
         assert_eq!((record.runs, record.previous), (1, None));
         assert_ne!(record.build, 0);

@@ -8,10 +8,8 @@ use std::rc::Rc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 
-use flotilla_messages::port::local::TestDuration;
 use flotilla_messages::{
     Event, EventKind, Outcome, Reporter, RunEnd, RunStatus, TestContent, TestName, Warmth,
-    history_key,
 };
 use flotilla_os::unix_seconds;
 
@@ -29,8 +27,6 @@ const WAIT: Duration = Duration::from_secs(3);
 const NOTHING_NOTED: Duration = Duration::from_millis(10);
 /// Maximum number of verdicts that wait for a locked file; further ones are lost.
 const MAX_WAITING: usize = 100_000;
-/// Maximum number of durations kept for the daemon.
-const MAX_DURATIONS: usize = 1_000_000;
 
 /// A verdict, and the content of its test; `None` if it is unknown.
 type Noted = (NewVerdict, Option<TestContent>);
@@ -45,18 +41,7 @@ enum WriterRequest {
     Note(Vec<Noted>),
     /// The run ended too early for these tests.
     NoteUnrun(ListUnrun),
-    /// Keep durations for the daemon.
-    KeepDurations,
     End,
-}
-
-/// The results of a run's history thread.
-#[derive(Debug, Default)]
-pub struct Kept {
-    /// Notices for the user: at most one line about reading, one about writing.
-    pub notices: Vec<String>,
-    /// The durations of this run's tests, each from the test's last attempt.
-    pub durations: Vec<TestDuration>,
 }
 
 /// The handle of a run's history thread.
@@ -64,7 +49,8 @@ pub struct Kept {
 pub struct HistoryWriter {
     known: KnownResults,
     requests: Sender<WriterRequest>,
-    kept: Receiver<Kept>,
+    /// Gets the notices of the thread when it has written all verdicts.
+    notices: Receiver<Vec<String>>,
     /// True if any verdict was recorded, so that the file must be written.
     noted: Rc<Cell<bool>>,
 }
@@ -83,7 +69,7 @@ impl HistoryWriter {
     ) -> io::Result<Self> {
         let known = KnownResults::default();
         let (requests, incoming) = channel();
-        let (sender, kept) = channel();
+        let (sender, notices) = channel();
         let for_thread = known.clone();
         // Before the first test can change anything.
         let thread = HistoryThread::new(path, configuration, root, engine);
@@ -94,7 +80,7 @@ impl HistoryWriter {
         Ok(Self {
             known,
             requests,
-            kept,
+            notices,
             noted: Rc::default(),
         })
     }
@@ -102,11 +88,6 @@ impl HistoryWriter {
     /// Returns the known durations of the tests; more arrive while the history is being read.
     pub fn known(&self) -> KnownResults {
         self.known.clone()
-    }
-
-    /// Makes the thread keep durations for the daemon from now on, 16 bytes per test.
-    pub fn keep_durations(&self) {
-        let _ = self.requests.send(WriterRequest::KeepDurations);
     }
 
     /// Returns the reporter that records the verdicts of tests. `shared_name` returns the name that all runs of a test
@@ -126,30 +107,27 @@ impl HistoryWriter {
     }
 
     /// Waits at most `patience` until all recorded verdicts are written. After that time the thread keeps writing for as
-    /// long as the process lives.
-    pub fn end(self, patience: Duration) -> Kept {
+    /// long as the process lives. Returns notices for the user: at most one line about reading, one about writing.
+    pub fn end(self, patience: Duration) -> Vec<String> {
         // Nobody needs durations after the run.
         self.known.stop_reading();
         // This fails only if the thread has died; then there is nothing to wait for.
         let _ = self.requests.send(WriterRequest::End);
         if !self.noted.get() {
-            return self.kept.recv_timeout(NOTHING_NOTED).unwrap_or_default();
+            return self.notices.recv_timeout(NOTHING_NOTED).unwrap_or_default();
         }
-        match self.kept.recv_timeout(patience) {
-            Ok(kept) => {
+        match self.notices.recv_timeout(patience) {
+            Ok(notices) => {
                 // The results are saved by now. Nothing more is sent: this waits for the checkpoint, which ends the thread.
-                let _ = self.kept.recv_timeout(patience);
-                kept
+                let _ = self.notices.recv_timeout(patience);
+                notices
             }
             Err(error) => {
                 let why = match error {
                     RecvTimeoutError::Timeout => "writing the file takes too long",
                     RecvTimeoutError::Disconnected => "internal error: its thread has died",
                 };
-                Kept {
-                    notices: vec![format!("results are not saved in the history: {why}")],
-                    durations: Vec::new(),
-                }
+                vec![format!("results are not saved in the history: {why}")]
             }
         }
     }
@@ -257,7 +235,6 @@ struct HistoryThread {
     /// The engine's stamp when the run began.
     stamp: u64,
     digests: TestDigests,
-    keep_durations: bool,
     db: Option<HistoryDb>,
     waiting: Vec<NewVerdict>,
     /// The tests that the run ended too early for.
@@ -268,7 +245,7 @@ struct HistoryThread {
     locked: Option<Instant>,
     /// True if nothing more will be written.
     given_up: bool,
-    kept: Kept,
+    notices: Vec<String>,
 }
 
 impl HistoryThread {
@@ -279,14 +256,13 @@ impl HistoryThread {
             stamp: engine.stamp(),
             engine,
             digests: TestDigests::new(root),
-            keep_durations: false,
             db: None,
             waiting: Vec::new(),
             unrun: Vec::new(),
             lost: 0,
             locked: None,
             given_up: false,
-            kept: Kept::default(),
+            notices: Vec::new(),
         }
     }
 
@@ -294,14 +270,13 @@ impl HistoryThread {
         mut self,
         known: &KnownResults,
         requests: &Receiver<WriterRequest>,
-        done: &Sender<Kept>,
+        done: &Sender<Vec<String>>,
     ) {
-        known.set_own(self.read(known));
+        known.set(self.read(known));
         loop {
             match requests.recv() {
                 Ok(WriterRequest::Note(noted)) => self.note(noted),
                 Ok(WriterRequest::NoteUnrun(list)) => self.unrun.extend(list()),
-                Ok(WriterRequest::KeepDurations) => self.keep_durations = true,
                 Ok(WriterRequest::End) | Err(_) => break,
             }
         }
@@ -316,7 +291,7 @@ impl HistoryThread {
             ));
         }
         // The run may have stopped waiting.
-        let _ = done.send(self.kept);
+        let _ = done.send(self.notices);
         if let Some(Err(error)) = self.db.map(HistoryDb::checkpoint) {
             log::info!("the history has no checkpoint: {error}");
         }
@@ -382,16 +357,6 @@ impl HistoryThread {
                 ..noted
             })
             .collect();
-        if self.keep_durations {
-            let durations = noted.iter().filter_map(|noted| {
-                Some(TestDuration {
-                    test: history_key(&noted.id),
-                    millis: noted.millis?,
-                })
-            });
-            let room = MAX_DURATIONS.saturating_sub(self.kept.durations.len());
-            self.kept.durations.extend(durations.take(room));
-        }
         if self.given_up {
             return;
         }
@@ -465,7 +430,7 @@ impl HistoryThread {
     }
 
     fn add_notice(&mut self, notice: String) {
-        self.kept.notices.push(notice);
+        self.notices.push(notice);
     }
 }
 

@@ -11,9 +11,8 @@ use flotilla_cluster::daemon_client::{
 use flotilla_cluster::peers::PeersOptions;
 use flotilla_cluster::proxy::{PeerNames, Reach, Target};
 use flotilla_execution::pool::Permits;
-use flotilla_history::KnownResults;
 use flotilla_messages::packet::{Elsewhere, Engine, Native};
-use flotilla_messages::port::local::{LinkView, PeerView, Question, TestDuration};
+use flotilla_messages::port::local::{LinkView, PeerView, Question};
 use flotilla_messages::port::work::WORK_PORT;
 use flotilla_messages::{Fingerprint, PeerNews, PeerPart, Reporter};
 use flotilla_net::Endpoint;
@@ -37,7 +36,6 @@ use crate::runner::config::cache_directory;
 use crate::runner::config::executors::CacheMode;
 use crate::runner::config::settings::Settings;
 use crate::runner::error::AppError;
-use crate::runner::session::history::History;
 use crate::runner::session::run::descriptors_for;
 use crate::runner::tree::environment::{self, library_path};
 use crate::runner::tree::root::TreeRoot;
@@ -46,8 +44,6 @@ use crate::runner::tree::root::TreeRoot;
 const DAEMON_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long the daemon may take if the user has asked for its peers: a busy machine needs them most.
 const NEEDED_DAEMON_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long the first test waits for durations from the daemon.
-const DURATIONS_TIMEOUT: Duration = Duration::from_millis(50);
 /// The default of `--peer-timeout`, in seconds.
 const DEFAULT_PEER_TIMEOUT: u32 = 120;
 /// The default of `--infra-wait`, in seconds.
@@ -177,16 +173,11 @@ impl Network {
         self.executors.gateway.is_some() && cache.is_some_and(|cache| cache != CacheMode::Off)
     }
 
-    /// Looks for the peers of a run, says why there are none if the user counts on them, and exchanges durations with
-    /// the local daemon.
+    /// Looks for the peers of a run, and says why there are none if the user counts on them.
     ///
     /// # Errors
     /// No test could run anywhere.
-    pub async fn join(
-        &mut self,
-        request: &Request<'_>,
-        history: Option<&History>,
-    ) -> Result<(), AppError> {
+    pub async fn join(&mut self, request: &Request<'_>) -> Result<(), AppError> {
         self.find(request).await;
         if let Some(why) = &self.why_no_daemons
             && !why.is_expected
@@ -203,12 +194,6 @@ impl Network {
             Some(why) if why.is_expected => log::debug!("no peers are used: {why}"),
             Some(why) => notice!("runner: all tests run on this machine: {why}"),
             None => {}
-        }
-        if let Some(history) = history
-            && self.daemon.is_some()
-        {
-            history.keep_durations();
-            self.learn(&history.known(), history.configuration()).await;
         }
         Ok(())
     }
@@ -265,31 +250,13 @@ impl Network {
             .map_or(0, |peers| peers.peers.len() * ASSUMED_SLOTS)
     }
 
-    /// Asks the daemon how long tests take, if this tree's history has no durations. Waits for at most 50 ms.
-    async fn learn(&self, known: &KnownResults, configuration: &str) {
-        let Some((daemon, _)) = &self.daemon else {
-            return;
-        };
-        if !known.wait(Duration::ZERO) || !known.lacks_all() {
-            return;
-        }
-        match tokio::time::timeout(DURATIONS_TIMEOUT, daemon.durations(configuration)).await {
-            Ok(Ok(durations)) => known.set_from_daemon(durations),
-            Ok(Err(error)) => log::info!("no durations from peerd: {error}"),
-            Err(_) => log::info!("no durations from peerd: timed out"),
-        }
-    }
-
-    /// Reports durations to the daemon, with their configuration, and releases the claimed slots.
-    pub async fn close(self, took: Option<(String, Vec<TestDuration>)>) {
+    /// Releases the claimed slots.
+    pub async fn close(self) {
         // The run's own copies of the session are already dropped.
         drop(self.peers);
         let Some((daemon, closed)) = self.daemon else {
             return;
         };
-        if let Some((configuration, tests)) = took {
-            daemon.inform_durations(&configuration, &tests);
-        }
         drop(daemon);
         let _ = tokio::time::timeout(DAEMON_TIMEOUT, closed).await;
     }

@@ -76,7 +76,7 @@ async fn show(mut network: Network, request: &Request<'_>) -> io::Result<ExitCod
     {
         rows.push(ExecutorRow::new("paired machines", "peerd", Err(why)));
     }
-    network.close(None).await;
+    network.close().await;
     io::stdout()
         .lock()
         .write_all(for_stdout(&table(&rows)).as_bytes())?;

@@ -7,10 +7,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use flotilla_history::{
-    DatabaseError, EngineFiles, HistoryReader, HistoryWriter, Kept, KnownResults, UnrunTest,
+    DatabaseError, EngineFiles, HistoryReader, HistoryWriter, KnownResults, UnrunTest,
 };
-use flotilla_messages::hash::{Fnv, hash};
-use flotilla_messages::port::local::MAX_TEXT_LENGTH;
+use flotilla_messages::hash::Fnv;
 use flotilla_messages::{Cases, Reporter, RunEnd, history_key};
 use flotilla_os::files::BUILD_HISTORY_DIR;
 use flotilla_os::{PathExt, ReadRoot};
@@ -33,7 +32,6 @@ const LISTING_TIMEOUT: Duration = Duration::from_secs(2);
 /// The history of a run.
 pub struct History {
     writer: HistoryWriter,
-    configuration: String,
     repeats: Repeats,
     store: RecordStore,
 }
@@ -52,10 +50,9 @@ impl History {
         let engines: Vec<&str> = descriptions.iter().map(|one| one.engine.as_str()).collect();
         let engine = engine_files(&engines.join(", "), root);
         let store = RecordStore::beside(&path);
-        match HistoryWriter::start(path, configuration.clone(), root.to_path_buf(), engine) {
+        match HistoryWriter::start(path, configuration, root.to_path_buf(), engine) {
             Ok(writer) => Some(Self {
                 writer,
-                configuration,
                 repeats: products.repeats(),
                 store,
             }),
@@ -74,16 +71,6 @@ impl History {
     /// The tests' durations and last results in earlier runs.
     pub fn known(&self) -> KnownResults {
         self.writer.known()
-    }
-
-    /// Collects this run's durations for the daemon.
-    pub fn keep_durations(&self) {
-        self.writer.keep_durations();
-    }
-
-    /// The configuration under which results are kept.
-    pub fn configuration(&self) -> &str {
-        &self.configuration
     }
 
     /// The reporter that records the tests' results and, with `keeps_unrun`, the tests that the run ends too early for.
@@ -115,13 +102,13 @@ impl History {
         }))
     }
 
-    /// Waits until the results are written, and prints the writer's messages.
-    pub fn close(self) -> Kept {
-        let kept = self.writer.end(CLOSE_TIMEOUT);
-        for notice in &kept.notices {
+    /// Waits until the results are written, and prints the writer's messages. Returns false if there are any.
+    pub fn close(self) -> bool {
+        let notices = self.writer.end(CLOSE_TIMEOUT);
+        for notice in &notices {
             notice!("runner: {notice}");
         }
-        kept
+        notices.is_empty()
     }
 }
 
@@ -304,7 +291,7 @@ pub fn programs(engines: &str, root: &Path) -> impl Iterator<Item = Option<PathB
 
 /// The name of a configuration: architecture and mode where they mean something, engine, and everything else that changes
 /// how a test runs. Variants are part of a test's identity instead. The engine is the one that runs scripts, whichever
-/// suites are selected. Only its name counts, not its path, so that trees can share durations through the daemon.
+/// suites are selected. Only its name counts, not its path, so that a tree keeps its history when it is moved.
 pub fn configuration(descriptions: &[Description], settings: &Settings) -> String {
     let one = |description: &Description| {
         let engine = description
@@ -328,14 +315,6 @@ pub fn configuration(descriptions: &[Description], settings: &Settings) -> Strin
     for word in options_in_configuration(settings) {
         text.push(' ');
         text.push_str(&secrets.redact(&word));
-    }
-    // The daemon accepts no longer texts.
-    if text.len() > MAX_TEXT_LENGTH {
-        let key = hash(&text);
-        while text.len() > MAX_TEXT_LENGTH - 20 {
-            text.pop();
-        }
-        text.push_str(&format!(" {key:016x}"));
     }
     text
 }
@@ -497,20 +476,6 @@ mod tests {
             "one of them is not known"
         );
         assert_ne!(engine_files(BUILTIN, root.path()).0.len(), 0);
-    }
-
-    #[test]
-    fn long_configurations_are_cut_and_stay_different() {
-        let with = |flags: String| {
-            let settings = Settings {
-                extra_flags: vec![flags],
-                ..Settings::default()
-            };
-            configuration(&[description("d8")], &settings)
-        };
-        let one = with("é".repeat(2000) + "1");
-        let other = with("é".repeat(2000) + "2");
-        assert!(one.len() <= MAX_TEXT_LENGTH && one != other);
     }
 
     #[test]

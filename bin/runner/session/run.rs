@@ -122,7 +122,7 @@ impl Run<'_> {
         } else {
             None
         };
-        network.join(&request, self.history.as_ref()).await?;
+        network.join(&request).await?;
         if !self.keeps_order() {
             let facts = OrderFacts {
                 known: self.history.as_ref().map(History::known),
@@ -164,7 +164,8 @@ impl Run<'_> {
         }
 
         let all_written = files.finish(reporters::interrupted()).await;
-        let is_history_sound = close_history(self.history, network).await;
+        let is_history_sound = self.history.is_none_or(History::close);
+        network.close().await;
         let all_logged = recording.finish(&files).await;
         // The history and the record share a directory and a disk, so one message is enough.
         if is_history_sound && let Some(why) = recording.why_unrecorded {
@@ -260,19 +261,6 @@ impl Run<'_> {
         }
         Ok(all.list)
     }
-}
-
-/// Waits until the history is written, and leaves the daemon with the run's durations. Returns false if the history had
-/// something to complain of.
-async fn close_history(history: Option<History>, network: Network) -> bool {
-    let Some(history) = history else {
-        network.close(None).await;
-        return true;
-    };
-    let configuration = history.configuration().to_owned();
-    let kept = history.close();
-    network.close(Some((configuration, kept.durations))).await;
-    kept.notices.is_empty()
 }
 
 /// Prints what comes before the tests of a round, and returns its header.

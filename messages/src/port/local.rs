@@ -12,9 +12,7 @@ use crate::{Fingerprint, TestCase};
 
 /// The maximum number of peers on one page.
 pub const PEERS_A_PAGE: usize = 64;
-/// The maximum number of durations in one message.
-pub const MAX_DURATIONS: usize = 4096;
-/// The maximum length of a configuration's name and of a reason, in bytes.
+/// The maximum length of a reason, in bytes.
 pub const MAX_TEXT_LENGTH: usize = 1024;
 
 /// A message on the Local port.
@@ -54,21 +52,6 @@ pub enum Question {
     Revoke {
         /// The key's fingerprint.
         key: Fingerprint,
-    },
-    /// Record these durations of tests.
-    InformDurations {
-        /// The configuration (architecture, mode, variant flags) they were measured in: durations of different ones
-        /// are kept apart.
-        configuration: String,
-        /// At most [`MAX_DURATIONS`].
-        tests: Vec<TestDuration>,
-    },
-    /// The recorded durations of tests, in the order of their history keys.
-    Durations {
-        /// The configuration they were measured in.
-        configuration: String,
-        /// The last history key of the previous page; `None`: start at the first.
-        after: Option<u64>,
     },
     /// This peer did not respond when it was given work: check whether it is still reachable.
     Unresponsive {
@@ -236,13 +219,6 @@ pub enum Answer {
         /// The consequences for other keys; at most [`PEERS_A_PAGE`].
         follows: Vec<Consequence>,
     },
-    /// To [`Question::Durations`].
-    Durations {
-        /// At most [`MAX_DURATIONS`].
-        page: Vec<TestDuration>,
-        /// Whether more pages follow.
-        more: bool,
-    },
     /// To [`Question::ClaimSlots`].
     Slots {
         /// Number of slots now reserved for the sender of the claim.
@@ -266,15 +242,6 @@ pub enum Answer {
         /// The reason; reads well after "cannot ...: ".
         reason: String,
     },
-}
-
-/// The duration of a test.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TestDuration {
-    /// The test's history key.
-    pub test: u64,
-    /// The duration in milliseconds.
-    pub millis: u32,
 }
 
 /// A consequence of an approval or a revocation for another key.

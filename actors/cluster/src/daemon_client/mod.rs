@@ -10,9 +10,7 @@ use std::time::Duration;
 
 use actix::{Actor, Addr, Context, Handler};
 use flotilla_messages::port::activity::Activities;
-use flotilla_messages::port::local::{
-    Answer, LocalMessage, Overview, PeerView, Question, TestDuration,
-};
+use flotilla_messages::port::local::{Answer, LocalMessage, Overview, PeerView, Question};
 use flotilla_messages::wire::Hello;
 use flotilla_net::Endpoint;
 use flotilla_net::link::{
@@ -224,37 +222,29 @@ impl Client {
         }
     }
 
-    /// Returns the durations of tests under `configuration`, as far as runners have reported them.
-    ///
-    /// # Errors
-    /// [`AskError`].
-    pub async fn durations(&mut self, configuration: &str) -> Result<Vec<TestDuration>, AskError> {
-        let ask = async |after| {
-            let configuration = configuration.to_owned();
-            match self
-                .ask(Question::Durations {
-                    configuration,
-                    after,
-                })
-                .await?
-            {
-                Answer::Durations { page, more } => Ok((page, more)),
-                _ => Err(AskError::Other),
-            }
-        };
-        all_pages(ask, |duration| duration.test).await
-    }
-
     /// Returns all peers, in the order of their fingerprints.
     ///
     /// # Errors
     /// [`AskError`].
     pub async fn peers(&mut self) -> Result<Vec<PeerView>, AskError> {
-        let ask = async |after| match self.ask(Question::Peers { after }).await? {
-            Answer::Peers { page, more } => Ok((page, more)),
-            _ => Err(AskError::Other),
-        };
-        all_pages(ask, |peer| peer.fingerprint).await
+        let mut all: Vec<PeerView> = Vec::new();
+        loop {
+            let after = all.last().map(|peer| peer.fingerprint);
+            let Answer::Peers { page, more } = self.ask(Question::Peers { after }).await? else {
+                return Err(AskError::Other);
+            };
+            let Some(first) = page.first() else {
+                return Ok(all);
+            };
+            // Pages must advance. Otherwise a daemon could send pages without end.
+            if Some(first.fingerprint) <= after {
+                return Err(AskError::Other);
+            }
+            all.extend(page);
+            if !more {
+                return Ok(all);
+            }
+        }
     }
 }
 
@@ -263,29 +253,6 @@ impl Drop for Client {
         self.link.do_send(Close {
             reason: "done".to_owned(),
         });
-    }
-}
-
-/// Collects a list that is sorted by `key`. `ask` returns the page after a key, and whether more follow.
-async fn all_pages<T, K: Copy + Ord>(
-    mut ask: impl AsyncFnMut(Option<K>) -> Result<(Vec<T>, bool), AskError>,
-    key: fn(&T) -> K,
-) -> Result<Vec<T>, AskError> {
-    let mut all = Vec::new();
-    loop {
-        let after = all.last().map(key);
-        let (page, more) = ask(after).await?;
-        let Some(first) = page.first() else {
-            return Ok(all);
-        };
-        // Pages must advance. Otherwise a daemon could send pages without end.
-        if Some(key(first)) <= after {
-            return Err(AskError::Other);
-        }
-        all.extend(page);
-        if !more {
-            return Ok(all);
-        }
     }
 }
 

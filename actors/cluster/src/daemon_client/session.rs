@@ -8,13 +8,10 @@ use std::time::Duration;
 use actix::{Message, Recipient};
 use flotilla_execution::pool::Permits;
 use flotilla_messages::port::activity::{RunProgress, Subject};
-use flotilla_messages::port::local::{
-    Answer, Exclusion, MAX_DURATIONS, MAX_TEXT_LENGTH, PeerView, Question, TestDuration,
-};
+use flotilla_messages::port::local::{Answer, Exclusion, MAX_TEXT_LENGTH, PeerView, Question};
 use flotilla_messages::untrusted::untrusted_text;
 use flotilla_messages::{Event, EventKind, Fingerprint, Place, Reporter, RunStats, RunStatus};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
-use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use super::{AskError, Client};
@@ -51,10 +48,6 @@ pub struct DaemonSession {
 #[derive(Debug)]
 enum Request {
     Inform(Question),
-    Durations {
-        configuration: String,
-        answer: oneshot::Sender<Result<Vec<TestDuration>, AskError>>,
-    },
     Watch(Recipient<PeerChange>),
     Permits(PermitSource),
 }
@@ -134,34 +127,6 @@ impl DaemonSession {
         // The daemon rejects longer reasons.
         let reason = reason.chars().take(200).collect();
         self.inform(Question::Unresponsive { peer, reason });
-    }
-
-    /// Returns the durations of tests under `configuration`, as far as runners have reported them. The answer is
-    /// dropped if nobody is waiting for it anymore.
-    ///
-    /// # Errors
-    /// [`AskError`].
-    pub async fn durations(&self, configuration: &str) -> Result<Vec<TestDuration>, AskError> {
-        let (answer, answered) = oneshot::channel();
-        self.request(Request::Durations {
-            configuration: configuration.to_owned(),
-            answer,
-        });
-        answered
-            .await
-            .unwrap_or_else(|_| Err(AskError::Gone("its link was closed".to_owned())))
-    }
-
-    /// Reports the durations that tests had under `configuration`.
-    pub fn inform_durations(&self, configuration: &str, tests: &[TestDuration]) {
-        for tests in tests.chunks(MAX_DURATIONS) {
-            let configuration = configuration.to_owned();
-            let tests = tests.to_vec();
-            self.inform(Question::InformDurations {
-                configuration,
-                tests,
-            });
-        }
     }
 
     /// Makes the session notify `to` of changes since it has started, each within about two seconds.
@@ -287,17 +252,6 @@ async fn serve(mut client: Client, mut received: Receiver<Request>, mut known: K
                 Some(Request::Permits(new)) => {
                     source = new;
                     Ok(())
-                }
-                Some(Request::Durations { configuration, answer }) => {
-                    let durations = client.durations(&configuration).await;
-                    let (durations, asked) = match durations {
-                        // The daemon may still answer other questions.
-                        Err(AskError::Refused(reason)) => (Err(AskError::Refused(reason)), Ok(())),
-                        Err(error) => (Err(AskError::Gone(error.to_string())), Err(error)),
-                        durations => (durations, Ok(())),
-                    };
-                    let _ = answer.send(durations);
-                    asked
                 }
                 Some(Request::Inform(question)) => client.ask(question).await.map(drop),
             },

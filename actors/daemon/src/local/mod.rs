@@ -1,10 +1,9 @@
 //! The Local port: runners and `peerd` commands with this machine's own identity talk to its daemon.
 //!
-//! [`LocalHandler`] answers each question, mostly by asking another actor. It keeps two things itself:
-//! the slots that this machine's runners have claimed, and the durations of their tests.
+//! [`LocalHandler`] answers each question, mostly by asking another actor. It keeps one thing itself:
+//! the slots that this machine's runners have claimed.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use actix::fut::{ready, wrap_future};
@@ -12,11 +11,9 @@ use actix::{
     Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, MailboxError,
     Message, ResponseActFuture,
 };
-use flotilla_history::{DurationStore, Restored, Stored};
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{
-    Answer, LocalMessage, MAX_DURATIONS, MAX_TEXT_LENGTH, Overview, PEERS_A_PAGE, PeerView,
-    PortView, Question, TestDuration,
+    Answer, LocalMessage, MAX_TEXT_LENGTH, Overview, PEERS_A_PAGE, PeerView, PortView, Question,
 };
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_net::link::{
@@ -26,7 +23,6 @@ use flotilla_net::trust::{Command, CommandOutcome, TrustStore};
 use flotilla_os::unix_seconds;
 use flotilla_runtime::DeathWatch;
 
-use self::durations::{Changes, Durations};
 use self::load::Claims;
 use crate::pairing::{BeginPairing, CodesCompared, EndPairing, GetPairingEvents, Pairing};
 use crate::ports::{GetPortView, port_view};
@@ -37,7 +33,6 @@ use crate::work::{
 };
 use crate::{DaemonEvent, Stop, seconds_since_1970};
 
-mod durations;
 mod load;
 
 /// Facts about a daemon that do not come from its actors.
@@ -55,8 +50,6 @@ pub struct DaemonInfo {
     pub confinement: Option<flotilla_messages::Extent>,
     /// The name under which other machines see this one.
     pub name: Option<String>,
-    /// The file in which durations of tests are stored.
-    pub durations: PathBuf,
 }
 
 /// The sources of a [`LocalHandler`]'s answers.
@@ -85,9 +78,6 @@ pub struct LocalHandler {
     claims: Claims,
     /// As last reported by the Work port.
     client_load: ClientLoad,
-    durations: Durations,
-    /// Stores the durations, so that they survive restarts.
-    store: Option<DurationStore>,
     links: BTreeMap<LinkId, LocalClient>,
     /// The unix socket, then TCP if that was requested. Empty once the actor is stopping.
     listening: Vec<Listening>,
@@ -113,7 +103,6 @@ impl LocalHandler {
         listening: Vec<Listening>,
         info: DaemonInfo,
         dependencies: LocalDependencies,
-
         watch: DeathWatch<DaemonEvent>,
     ) -> Self {
         Self {
@@ -121,8 +110,6 @@ impl LocalHandler {
             client_load: ClientLoad::default(),
             info,
             dependencies,
-            durations: Durations::default(),
-            store: None,
             links: BTreeMap::new(),
             listening,
             watch,
@@ -185,17 +172,6 @@ impl LocalHandler {
                 at_once(Answer::Done)
             }
 
-            Question::InformDurations {
-                configuration,
-                tests,
-            } => at_once(self.inform(configuration, &tests)),
-            Question::Durations {
-                configuration,
-                after,
-            } => {
-                let (page, more) = self.durations.page(&configuration, after);
-                at_once(Answer::Durations { page, more })
-            }
             Question::InformProgress(progress) => {
                 work.do_send(OwnRun(link, Some(progress)));
                 at_once(Answer::Done)
@@ -260,38 +236,6 @@ impl LocalHandler {
                 // The answer still goes out: the daemon stops this actor last.
                 self.watch.send(DaemonEvent::Asked);
                 at_once(Answer::Done)
-            }
-        }
-    }
-
-    fn inform(&mut self, configuration: String, tests: &[TestDuration]) -> Answer {
-        if configuration.len() > MAX_TEXT_LENGTH || tests.len() > MAX_DURATIONS {
-            return refused("too many entries in one message");
-        }
-        let Changes {
-            means,
-            forgotten,
-            full,
-        } = self.durations.inform(&configuration, tests);
-        self.forget(forgotten);
-        if let Some(store) = &self.store {
-            store.keep(Stored {
-                configuration,
-                means,
-            });
-        }
-        if full {
-            refused("no room for more durations")
-        } else {
-            Answer::Done
-        }
-    }
-
-    fn forget(&self, configurations: Vec<String>) {
-        for configuration in configurations {
-            log::info!(target: "local", "dropping the durations of {} to make room", untrusted_text(&configuration, SHORT));
-            if let Some(store) = &self.store {
-                store.forget(configuration);
             }
         }
     }
@@ -440,8 +384,6 @@ impl Actor for LocalHandler {
     type Context = Context<Self>;
 
     fn started(&mut self, context: &mut Self::Context) {
-        let path = self.info.durations.clone();
-        self.store = Some(DurationStore::start(path, context.address().recipient()));
         self.publish_load();
         context.run_interval(LOAD_INTERVAL, |this, _| this.publish_load());
     }
@@ -495,15 +437,6 @@ impl Handler<GetStatus> for LocalHandler {
 
     fn handle(&mut self, _: GetStatus, _: &mut Self::Context) -> Self::Result {
         self.ask_status()
-    }
-}
-
-impl Handler<Restored> for LocalHandler {
-    type Result = ();
-
-    fn handle(&mut self, Restored(stored): Restored, _: &mut Self::Context) {
-        let changes = self.durations.restore(stored);
-        self.forget(changes.forgotten);
     }
 }
 
