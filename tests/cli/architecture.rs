@@ -3,6 +3,10 @@
 use std::fs;
 use std::path::Path;
 
+use self::imports::import_cycles;
+
+mod imports;
+
 /// The code of a local run, which must work on other systems with nothing but another `os` crate.
 const PORTABLE: [&str; 9] = [
     "actors/execution",
@@ -100,6 +104,12 @@ fn one_file_of_plan_names_the_kinds_of_suites() {
         uses(&folders, &words, &["suites/src/plan/kinds.rs"]),
         [""; 0]
     );
+}
+
+#[test]
+fn the_modules_of_the_daemon_import_each_other_in_one_direction() {
+    let cycles = import_cycles(&root().join("actors/daemon/src"), "crate::");
+    assert_eq!(cycles, [""; 0]);
 }
 
 #[test]

@@ -1,8 +1,6 @@
 //! The settings of a daemon.
 
-use std::fmt;
 use std::net::{Ipv6Addr, SocketAddr};
-use std::rc::Rc;
 use std::time::Duration;
 
 use flotilla_messages::port::status::STATUS_PORT;
@@ -12,6 +10,7 @@ use flotilla_net::discovery::Network;
 use flotilla_net::link::{Quotas, Timing};
 use flotilla_net::trust::{MAX_TRUSTED, Policy};
 
+use crate::port::Route;
 use crate::work::WorkSettings;
 
 /// The number of machines that discovery remembers by default, beyond those that can be trusted.
@@ -45,32 +44,6 @@ pub struct Settings {
     pub route: Route,
     /// The name under which other machines see this one; may be empty.
     pub name: String,
-}
-
-/// A redirection of connections to other addresses. The default redirects none.
-#[derive(Clone, Default)]
-pub struct Route(Option<Rc<dyn Fn(SocketAddr) -> SocketAddr>>);
-
-impl Route {
-    /// Creates a route that connects to `lead(address)` instead of `address`.
-    pub fn through(lead: impl Fn(SocketAddr) -> SocketAddr + 'static) -> Self {
-        Self(Some(Rc::new(lead)))
-    }
-
-    /// Returns the address to connect to instead of this one.
-    pub fn lead(&self, address: SocketAddr) -> SocketAddr {
-        self.0.as_ref().map_or(address, |lead| lead(address))
-    }
-}
-
-impl fmt::Debug for Route {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if self.0.is_some() {
-            "elsewhere"
-        } else {
-            "as dialled"
-        })
-    }
 }
 
 /// The settings for finding peers over UDP.

@@ -30,11 +30,10 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::DaemonEvent;
-use super::work::{
+use crate::lifecycle::{DaemonEvent, Stop};
+use crate::work::{
     self, ConfinementError, SweepInputs, WorkDependencies, WorkHandler, WorkSettings,
 };
-use crate::Stop;
 
 /// How long a worker waits for the first part of the store: the worker of the last run may still be cleaning up.
 const LOCK_PATIENCE: Duration = Duration::from_millis(300);

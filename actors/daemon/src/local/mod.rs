@@ -4,7 +4,7 @@
 //! the slots that this machine's runners have claimed.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use actix::fut::{ready, wrap_future};
 use actix::{
@@ -24,14 +24,14 @@ use flotilla_os::unix_seconds;
 use flotilla_runtime::DeathWatch;
 
 use self::load::Claims;
+use crate::lifecycle::{DaemonEvent, Stop};
 use crate::pairing::{BeginPairing, CodesCompared, EndPairing, GetPairingEvents, Pairing};
-use crate::ports::{GetPortView, port_view};
+use crate::port::{GetPortView, port_view};
 use crate::registry::{self, GetHeardKey, GetPeers, PeerRegistry, PeerSnapshot, Unresponsive};
 use crate::status::{self, GetActivities, StatusHandler};
 use crate::work::{
     ClaimPermits, Claimed, ClientLoad, Drain, DrainAndEnd, GetClientLoad, OwnRun, WorkHandler,
 };
-use crate::{DaemonEvent, Stop, seconds_since_1970};
 
 mod load;
 
@@ -40,8 +40,8 @@ mod load;
 pub struct DaemonInfo {
     /// The fingerprint of the daemon's key.
     pub fingerprint: Fingerprint,
-    /// When the daemon started.
-    pub since: SystemTime,
+    /// When the daemon started, in seconds since 1970.
+    pub since: u64,
     /// Number of tests that the daemon runs at a time.
     pub slots: u16,
     /// Warnings for the user, each a sentence.
@@ -344,7 +344,7 @@ impl LocalHandler {
             pid: std::process::id(),
             software: env!("CARGO_PKG_VERSION").to_owned(),
             platform: format!("{} {}", std::env::consts::OS, std::env::consts::ARCH),
-            since: seconds_since_1970(self.info.since),
+            since: self.info.since,
             jobs: self.info.slots,
             load: self.claims.load(clients, load::average()),
             ports: ports.into_iter().flatten().collect(),

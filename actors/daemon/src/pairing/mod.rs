@@ -28,8 +28,8 @@ use flotilla_net::trust::{Command, TrustStore};
 use flotilla_runtime::{CoreActor, DeathWatch, reactor_now};
 
 use self::core::{COMPARISON, Caller, Candidate, Effect, Input, PairingCore};
-use crate::DaemonEvent;
-use crate::ports::Port;
+use crate::lifecycle::DaemonEvent;
+use crate::port::Port;
 use crate::registry::{self, GetPairingPeers, PeerRegistry};
 
 mod core;

@@ -24,7 +24,7 @@ use flotilla_runtime::{DeathWatch, reactor_now};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 
-use crate::DaemonEvent;
+use crate::lifecycle::DaemonEvent;
 use crate::status::{self, LinkReport};
 
 mod core;

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use actix::fut::wrap_future;
 use actix::{
     Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message,
-    MessageResult, ResponseActFuture,
+    MessageResult, Recipient, ResponseActFuture,
 };
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::activity::{Activities, Activity};
@@ -23,10 +23,8 @@ use flotilla_os::unix_seconds;
 use flotilla_runtime::DeathWatch;
 
 use self::watching::Watching;
-use crate::pairing::Pairing;
-use crate::ports::{GetPortView, Port, port_view};
-use crate::registry::PeerRegistry;
-use crate::{DaemonEvent, Route, Stop};
+use crate::lifecycle::{DaemonEvent, Stop};
+use crate::port::{GetPortView, Port, Route, port_view};
 
 mod bounds;
 mod core;
@@ -58,9 +56,9 @@ pub(crate) struct StatusDependencies {
     /// Receives what peers say about trust.
     pub trust: Addr<TrustStore>,
     /// Receives the reports about links.
-    pub registry: Addr<PeerRegistry>,
+    pub reports: Recipient<LinkReport>,
     /// Takes over the accepted links that are for pairing.
-    pub pairing: Addr<Pairing>,
+    pub pairing: Recipient<LinkNews<StatusMessage>>,
 }
 
 /// A request to the trust store that must be finished before the next message of a link is read.
@@ -148,7 +146,7 @@ impl StatusHandler {
                     }
                 })));
             }
-            Effect::Report(report) => self.dependencies.registry.do_send(report),
+            Effect::Report(report) => self.dependencies.reports.do_send(report),
             Effect::Watch(link, message) => {
                 let outbox = self.watching.message(unix_seconds(), link, message);
                 self.send_watch(outbox);
@@ -187,7 +185,7 @@ impl Handler<LinkNews<StatusMessage>> for StatusHandler {
         let is_for_pairing = match &news.what {
             LinkEvent::Up(up) if up.hello.pairing && matches!(link, LinkId::Accepted(_)) => {
                 up.link
-                    .do_send(ChangeOwner(self.dependencies.pairing.clone().recipient()));
+                    .do_send(ChangeOwner(self.dependencies.pairing.clone()));
                 true
             }
             LinkEvent::Up(_) => false,

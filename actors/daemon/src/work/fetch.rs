@@ -29,7 +29,7 @@ use tokio::time::{Instant, timeout};
 use super::input_store::{Cut, Fetched, StoreError, StoreThread};
 use super::refuse;
 use super::session::Input;
-use crate::ports::Port;
+use crate::port::Port;
 use crate::registry::GetWorkAddress;
 
 /// The maximum time until there is room to send the next piece.

@@ -31,7 +31,7 @@ use std::time::{Duration, Instant};
 
 use actix::fut::{ready, wrap_future};
 use actix::{
-    Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message,
+    Actor, ActorContext, ActorFutureExt, Addr, AsyncContext, Context, Handler, Message, Recipient,
     ResponseActFuture,
 };
 use flotilla_messages::Fingerprint;
@@ -56,10 +56,9 @@ use self::logbook::Logbook;
 use self::queue::{ClientQueue, Effect, Input, out_of_turn};
 use self::session::Session;
 use self::sharing::{Demand, Sharing};
-use crate::local::LocalHandler;
-use crate::ports::{GetPortView, port_view};
-use crate::status::{OwnActivity, StatusHandler};
-use crate::{DaemonEvent, Stop};
+use crate::lifecycle::{DaemonEvent, Stop};
+use crate::port::{GetPortView, port_view};
+use crate::status::OwnActivity;
 
 mod admission;
 mod fetch;
@@ -111,9 +110,9 @@ pub(crate) struct DaemonParts {
     /// Where large blobs can be fetched.
     pub peers: Peers,
     /// Receives the load that clients put on this machine.
-    pub local: Addr<LocalHandler>,
+    pub load: Recipient<ClientLoad>,
     /// Receives what this machine is doing.
-    pub status: Addr<StatusHandler>,
+    pub activity: Recipient<OwnActivity>,
 }
 
 /// The actor that serves runners of trusted peers: the shell of `ClientQueue` and of `Sharing`.
@@ -362,7 +361,7 @@ impl WorkHandler {
                 if let Some(activity) = this.logbook.read(reactor_now(), this.waiting.len())
                     && let Some(daemon) = &this.daemon
                 {
-                    daemon.status.do_send(OwnActivity(activity));
+                    daemon.activity.do_send(OwnActivity(activity));
                 }
             },
         ));
@@ -500,7 +499,7 @@ impl CoreActor for WorkHandler {
             Effect::Drained => self.watch.send(DaemonEvent::Asked),
             Effect::Load(client_load) => {
                 if let Some(daemon) = &self.daemon {
-                    daemon.local.do_send(client_load);
+                    daemon.load.do_send(client_load);
                 }
             }
         }

@@ -1,8 +1,6 @@
 //! From a home directory to open ports, and back.
 
-use std::io;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use actix::{Actor, Addr, Arbiter, AsyncContext, Context, Recipient};
@@ -13,59 +11,33 @@ use flotilla_net::discovery::{
     Announced, Discovery, DiscoveryError, DiscoverySetup, GetCensus, Notice, OwnState,
     StopDiscovery,
 };
-use flotilla_net::link::{Listening, Open, TlsError};
-use flotilla_net::trust::identity::{Home, HomeError};
+use flotilla_net::link::{Listening, Open};
+use flotilla_net::trust::identity::Home;
 use flotilla_net::trust::{Ledger, StopTrustStore, TrustStore, TrustedKeys};
 use flotilla_os::unix_seconds;
 use flotilla_runtime::DeathWatch;
 use flotilla_sandbox::confine::{Confinement, guest_user};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
-use super::settings::{Settings, UdpSettings};
+use self::ports::{Listeners, Ports};
+use crate::lifecycle::{DaemonEvent, Stop};
 use crate::local::{DaemonInfo, LocalDependencies, LocalHandler};
+use crate::observer::Observer;
 use crate::pairing::{Pairing, PairingDependencies};
-use crate::ports::{Listeners, Ports};
 use crate::registry::{PeerRegistry, RegistryCore, RegistryDependencies};
+use crate::settings::{Settings, UdpSettings};
 use crate::status::{StatusDependencies, StatusHandler};
 use crate::work::{
     self, ConfinementError, DaemonParts, Peers, WorkDependencies, WorkHandler, WorkSettings,
 };
-use crate::{DaemonEvent, Observer, Stop};
+
+mod error;
+mod ports;
+
+pub use error::StartError;
 
 /// The maximum time that a shutdown waits until the last messages are sent.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// The reason why a daemon cannot start.
-#[derive(Debug, thiserror::Error)]
-pub enum StartError {
-    /// The files in the home directory cannot be used.
-    #[error(transparent)]
-    Home(#[from] HomeError),
-    /// The identity cannot be used for TLS.
-    #[error(transparent)]
-    Tls(#[from] TlsError),
-    /// A port is in use, or the address does not belong to this machine.
-    #[error("cannot listen on {address} ({port} port): {source}")]
-    Port {
-        /// The port's name: Local, Work or Status.
-        port: &'static str,
-        /// The port's address.
-        address: SocketAddr,
-        /// The error of the system.
-        source: io::Error,
-    },
-    /// The Local port's socket cannot be created, and no TCP address was requested.
-    #[error("cannot listen on {} (Local port): {source}; to use TCP instead, set local.address", path.display())]
-    Socket {
-        /// The socket's path.
-        path: PathBuf,
-        /// The error of the system.
-        source: io::Error,
-    },
-    /// Discovery cannot start.
-    #[error(transparent)]
-    Discovery(#[from] DiscoveryError),
-}
 
 /// The addresses that a daemon listens on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -207,8 +179,8 @@ impl Daemon {
             port: ports.status,
             route: settings.route,
             trust: trust.clone(),
-            registry: registry.clone(),
-            pairing: pairing.clone(),
+            reports: registry.clone().recipient(),
+            pairing: pairing.clone().recipient(),
         };
         status_context.run(StatusHandler::new(
             own,
@@ -220,8 +192,8 @@ impl Daemon {
         let daemon = DaemonParts {
             listening: Some(listeners.work),
             peers: Peers::new(ports.work, addresses.work, registry.clone().recipient()),
-            local: local.clone(),
-            status: status.clone(),
+            load: local.clone().recipient(),
+            activity: status.clone().recipient(),
         };
         let for_work = WorkDependencies {
             own,
@@ -240,7 +212,7 @@ impl Daemon {
 
         let info = DaemonInfo {
             fingerprint: own,
-            since: SystemTime::now(),
+            since: unix_seconds(),
             slots: settings.slots,
             warnings,
             confinement: extent,

@@ -8,22 +8,22 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::rc::Rc;
 
-use actix::{Addr, Message, Recipient};
+use actix::Recipient;
 use ed25519_dalek::SigningKey;
-use flotilla_messages::port::local::{LocalMessage, PortView, RefusalView};
+use flotilla_messages::port::local::LocalMessage;
 use flotilla_messages::port::status::StatusMessage;
 use flotilla_messages::port::work::WorkMessage;
 use flotilla_messages::wire::{Hello, Limits};
 use flotilla_messages::{Extent, Fingerprint};
 use flotilla_net::Endpoint;
-use flotilla_net::link::{
-    self, Admission, Link, LinkNews, Listening, Quotas, RefusedConnection, Tls, WireMessage, listen,
-};
+use flotilla_net::link::{self, Admission, LinkNews, Listening, Quotas, Tls, WireMessage};
 use flotilla_net::trust::TrustedKeys;
 use flotilla_os::machine::allow_open_files;
 
+use super::error::StartError;
+use crate::port::Port;
+use crate::settings::Settings;
 use crate::work::OUTGOING;
-use crate::{Settings, StartError, seconds_since_1970};
 
 /// The maximum size of a message between daemons; a page of serials has 40 KiB.
 const STATUS_LIMITS: Limits = Limits {
@@ -36,109 +36,30 @@ const LOCAL_LIMITS: Limits = Limits {
     body: 4 << 20,
 };
 
-/// Asks for the state of a port's listener; answered by `None` once the port is closed.
-#[derive(Clone, Copy, Debug, Message)]
-#[rtype(result = "Option<PortView>")]
-pub struct GetPortView;
-
-/// Returns the state of the listener with this name, as it is shown to users.
-pub fn port_view(name: &str, listening: &Listening) -> PortView {
-    let occupancy = listening.occupancy();
-    let view = |refusal: RefusedConnection| RefusalView {
-        time: seconds_since_1970(refusal.time),
-        address: refusal.address.to_string(),
-        key: refusal.peer,
-        reason: refusal.end.to_string(),
-    };
-    PortView {
-        name: name.to_owned(),
-        address: listening.endpoint().to_string(),
-        links: u32::try_from(occupancy.keyed).unwrap_or(u32::MAX),
-        refused: occupancy.refused,
-        refusals: listening.refusals().into_iter().map(view).collect(),
+/// Opens a TCP listener for the port with this name.
+async fn listen_tcp<M: WireMessage>(
+    port: &Port,
+    name: &'static str,
+    address: SocketAddr,
+    quotas: Quotas,
+    owner: &Recipient<LinkNews<M>>,
+) -> Result<Listening, StartError> {
+    let mut listening = port.listen(address.into(), quotas, owner).await;
+    // On a machine without IPv6, all addresses are IPv4 addresses.
+    if listening.as_ref().is_err_and(has_no_ipv6)
+        && address.ip().is_unspecified()
+        && address.is_ipv6()
+    {
+        let all = SocketAddr::from((Ipv4Addr::UNSPECIFIED, address.port()));
+        listening = port.listen(all.into(), quotas, owner).await;
     }
-}
-
-/// What the links of one port have in common, whether they are accepted here or dialled.
-#[derive(Clone)]
-pub struct Port {
-    /// Decides which keys may have a link.
-    pub tls: Tls,
-    /// The Hello, the timeouts and the limits of the links.
-    pub settings: Rc<link::Settings>,
-}
-
-impl Port {
-    /// Dials the same port of another daemon. With `expected`, only this key is accepted.
-    pub fn dial<M: WireMessage>(
-        &self,
-        number: u64,
-        address: SocketAddr,
-        expected: Option<Fingerprint>,
-        owner: Recipient<LinkNews<M>>,
-    ) -> Addr<Link<M>> {
-        Link::dial(
-            number,
-            address,
-            expected,
-            &self.tls,
-            Rc::clone(&self.settings),
-            owner,
-        )
-    }
-
-    /// Returns the Status port as it is dialled for pairing.
-    pub fn for_pairing(&self) -> Self {
-        let mut settings = link::Settings::clone(&self.settings);
-        settings.hello.pairing = true;
-        // Any stranger can ask to be dialled, and must not fill the log.
-        settings.level = log::Level::Debug;
-        Self {
-            tls: self.tls.clone(),
-            settings: Rc::new(settings),
-        }
-    }
-
-    async fn listen<M: WireMessage>(
-        &self,
-        at: Endpoint,
-        quotas: Quotas,
-        owner: &Recipient<LinkNews<M>>,
-    ) -> io::Result<Listening> {
-        listen(
-            at,
-            self.tls.clone(),
-            Rc::clone(&self.settings),
-            quotas,
-            owner.clone(),
-        )
-        .await
-    }
-
-    async fn listen_tcp<M: WireMessage>(
-        &self,
-        port: &'static str,
-        address: SocketAddr,
-        quotas: Quotas,
-        owner: &Recipient<LinkNews<M>>,
-    ) -> Result<Listening, StartError> {
-        let mut listening = self.listen(address.into(), quotas, owner).await;
-        // On a machine without IPv6, all addresses are IPv4 addresses.
-        if listening.as_ref().is_err_and(has_no_ipv6)
-            && address.ip().is_unspecified()
-            && address.is_ipv6()
-        {
-            let all = SocketAddr::from((Ipv4Addr::UNSPECIFIED, address.port()));
-            listening = self.listen(all.into(), quotas, owner).await;
-        }
-        let listening = listening.map_err(|source| StartError::Port {
-            port,
-            address,
-            source,
-        })?;
-        log::info!(target: "daemon", "{port} port: {}", listening.address());
-        Ok(listening)
-    }
+    let listening = listening.map_err(|source| StartError::Port {
+        port: name,
+        address,
+        source,
+    })?;
+    log::info!(target: "daemon", "{name} port: {}", listening.address());
+    Ok(listening)
 }
 
 fn has_no_ipv6(error: &io::Error) -> bool {
@@ -230,14 +151,15 @@ impl Ports {
         let slots = settings.slots.max(settings.work_settings.clients.get());
         let quotas = PortQuotas::afford(settings.quotas, slots);
         let mut listeners = Listeners {
-            status: self
-                .status
-                .listen_tcp("Status", settings.status, quotas.network, &status)
-                .await?,
-            work: self
-                .work
-                .listen_tcp("Work", settings.work, quotas.network, &work)
-                .await?,
+            status: listen_tcp(
+                &self.status,
+                "Status",
+                settings.status,
+                quotas.network,
+                &status,
+            )
+            .await?,
+            work: listen_tcp(&self.work, "Work", settings.work, quotas.network, &work).await?,
             local: Vec::new(),
         };
 
@@ -263,10 +185,7 @@ impl Ports {
             }
         }
         if let Some(address) = settings.local {
-            let listening = self
-                .local
-                .listen_tcp("Local", address, quotas.local, &local)
-                .await?;
+            let listening = listen_tcp(&self.local, "Local", address, quotas.local, &local).await?;
             listeners.local.push(listening);
         }
         Ok(listeners)

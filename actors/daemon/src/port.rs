@@ -1,0 +1,126 @@
+//! What the handlers of all ports share: how links are dialled and accepted, and how a listener is shown.
+
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::time::SystemTime;
+use std::{fmt, io};
+
+use actix::{Addr, Message, Recipient};
+use flotilla_messages::Fingerprint;
+use flotilla_messages::port::local::{PortView, RefusalView};
+use flotilla_net::Endpoint;
+use flotilla_net::link::{
+    self, Link, LinkNews, Listening, Quotas, RefusedConnection, Tls, WireMessage, listen,
+};
+
+/// What the links of one port have in common, whether they are accepted here or dialled.
+#[derive(Clone)]
+pub struct Port {
+    /// Decides which keys may have a link.
+    pub tls: Tls,
+    /// The Hello, the timeouts and the limits of the links.
+    pub settings: Rc<link::Settings>,
+}
+
+impl Port {
+    /// Dials the same port of another daemon. With `expected`, only this key is accepted.
+    pub fn dial<M: WireMessage>(
+        &self,
+        number: u64,
+        address: SocketAddr,
+        expected: Option<Fingerprint>,
+        owner: Recipient<LinkNews<M>>,
+    ) -> Addr<Link<M>> {
+        Link::dial(
+            number,
+            address,
+            expected,
+            &self.tls,
+            Rc::clone(&self.settings),
+            owner,
+        )
+    }
+
+    /// Returns the Status port as it is dialled for pairing.
+    pub fn for_pairing(&self) -> Self {
+        let mut settings = link::Settings::clone(&self.settings);
+        settings.hello.pairing = true;
+        // Any stranger can ask to be dialled, and must not fill the log.
+        settings.level = log::Level::Debug;
+        Self {
+            tls: self.tls.clone(),
+            settings: Rc::new(settings),
+        }
+    }
+
+    /// Opens a listener, whose links `owner` gets.
+    pub async fn listen<M: WireMessage>(
+        &self,
+        at: Endpoint,
+        quotas: Quotas,
+        owner: &Recipient<LinkNews<M>>,
+    ) -> io::Result<Listening> {
+        listen(
+            at,
+            self.tls.clone(),
+            Rc::clone(&self.settings),
+            quotas,
+            owner.clone(),
+        )
+        .await
+    }
+}
+
+/// A redirection of connections to other addresses. The default redirects none.
+#[derive(Clone, Default)]
+pub struct Route(Option<Rc<dyn Fn(SocketAddr) -> SocketAddr>>);
+
+impl Route {
+    /// Creates a route that connects to `lead(address)` instead of `address`.
+    pub fn through(lead: impl Fn(SocketAddr) -> SocketAddr + 'static) -> Self {
+        Self(Some(Rc::new(lead)))
+    }
+
+    /// Returns the address to connect to instead of this one.
+    pub fn lead(&self, address: SocketAddr) -> SocketAddr {
+        self.0.as_ref().map_or(address, |lead| lead(address))
+    }
+}
+
+impl fmt::Debug for Route {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(if self.0.is_some() {
+            "elsewhere"
+        } else {
+            "as dialled"
+        })
+    }
+}
+
+/// Asks for the state of a port's listener; answered by `None` once the port is closed.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "Option<PortView>")]
+pub struct GetPortView;
+
+/// Returns the state of the listener with this name, as it is shown to users.
+pub fn port_view(name: &str, listening: &Listening) -> PortView {
+    let occupancy = listening.occupancy();
+    let view = |refusal: RefusedConnection| RefusalView {
+        time: seconds_since_1970(refusal.time),
+        address: refusal.address.to_string(),
+        key: refusal.peer,
+        reason: refusal.end.to_string(),
+    };
+    PortView {
+        name: name.to_owned(),
+        address: listening.endpoint().to_string(),
+        links: u32::try_from(occupancy.keyed).unwrap_or(u32::MAX),
+        refused: occupancy.refused,
+        refusals: listening.refusals().into_iter().map(view).collect(),
+    }
+}
+
+fn seconds_since_1970(time: SystemTime) -> u64 {
+    time.duration_since(SystemTime::UNIX_EPOCH)
+        .map_or(0, |since| since.as_secs())
+}

@@ -1,0 +1,41 @@
+//! Why a daemon cannot start.
+
+use std::io;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use flotilla_net::discovery::DiscoveryError;
+use flotilla_net::link::TlsError;
+use flotilla_net::trust::identity::HomeError;
+
+/// The reason why a daemon cannot start.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// The files in the home directory cannot be used.
+    #[error(transparent)]
+    Home(#[from] HomeError),
+    /// The identity cannot be used for TLS.
+    #[error(transparent)]
+    Tls(#[from] TlsError),
+    /// A port is in use, or the address does not belong to this machine.
+    #[error("cannot listen on {address} ({port} port): {source}")]
+    Port {
+        /// The port's name: Local, Work or Status.
+        port: &'static str,
+        /// The port's address.
+        address: SocketAddr,
+        /// The error of the system.
+        source: io::Error,
+    },
+    /// The Local port's socket cannot be created, and no TCP address was requested.
+    #[error("cannot listen on {} (Local port): {source}; to use TCP instead, set local.address", path.display())]
+    Socket {
+        /// The socket's path.
+        path: PathBuf,
+        /// The error of the system.
+        source: io::Error,
+    },
+    /// Discovery cannot start.
+    #[error(transparent)]
+    Discovery(#[from] DiscoveryError),
+}
