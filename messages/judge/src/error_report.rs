@@ -211,8 +211,8 @@ pub(super) fn lines_of_file(file: &str, text: &[u8]) -> Vec<usize> {
         .collect()
 }
 
-/// Returns the frames of the native stacks in a text, if it has any that say where a crash happened. Each has the group
-/// `function`, and perhaps `file` and `line`.
+/// Returns the frames of the native stacks in a text, if it has any that say where a crash happened. Each may have the
+/// groups `function`, `file` and `line`.
 pub(super) fn frames(text: &[u8]) -> Option<Vec<Captures<'_>>> {
     for pattern in &PATTERNS.frames {
         let frames: Vec<_> = pattern.captures_iter(text).collect();

@@ -7,6 +7,7 @@ use flotilla_messages::{
     Captured, Exit, Failure, Judge, Output, Reason, Stream, Symptoms, TestCase, TestReport,
 };
 use regex::Regex;
+use regex::bytes::Captures;
 
 use crate::error_report::{self, ErrorReport, Kind, group, with_line_feeds};
 use crate::masks::{Masks, native_places};
@@ -374,28 +375,32 @@ fn masked_lines(text: &[u8], masks: &Masks) -> Vec<String> {
 /// named ones around it are those of many different crashes.
 fn top_functions(text: &[u8]) -> Option<Vec<String>> {
     let frames = error_report::frames(text)?;
-    let names: Vec<&str> = frames
-        .iter()
-        .map(|frame| group(frame, "function").unwrap_or(UNNAMED))
-        .collect();
     // The stack begins below the functions that deliver the crash, such as `abort`. Some of theirs may have no names.
     let first_informative = frames.iter().position(error_report::is_informative)?;
-    let last_deliverer = names[..first_informative]
+    let last_deliverer = frames[..first_informative]
         .iter()
-        .rposition(|name| *name != UNNAMED);
+        .rposition(|frame| function_name(frame).is_some() || is_in_libc(frame));
     let top = last_deliverer.map_or(0, |last| last + 1);
 
     let mut functions = Vec::new();
-    for name in names.into_iter().skip(top).take(TOP_FRAMES) {
-        if name == UNNAMED {
-            return None;
-        }
+    for frame in frames.iter().skip(top).take(TOP_FRAMES) {
+        let name = function_name(frame)?;
         functions.push(name.to_owned());
         if name == "main" {
             break;
         }
     }
     Some(functions)
+}
+
+fn function_name<'t>(frame: &Captures<'t>) -> Option<&'t str> {
+    group(frame, "function").filter(|name| *name != UNNAMED)
+}
+
+/// A stack that a signal handler prints has a frame of the C library between the handler and the crash.
+fn is_in_libc(frame: &Captures<'_>) -> bool {
+    let text = String::from_utf8_lossy(frame.get_match().as_bytes());
+    text.contains("/libc.so") || text.contains("/libpthread.so")
 }
 
 #[cfg(test)]

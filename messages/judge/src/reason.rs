@@ -9,7 +9,7 @@ use std::slice;
 use std::sync::LazyLock;
 
 use flotilla_messages::untrusted::untrusted_text;
-use flotilla_messages::{Exit, Judge, Output, Reason, SourceLine, TestCase};
+use flotilla_messages::{Judge, Output, Reason, SourceLine, TestCase};
 use regex::bytes::Captures;
 
 use crate::error_report::{self, ErrorReport, Kind, group, with_line_feeds};

@@ -160,6 +160,7 @@ impl SchedulerCore {
             failed.len(),
             failed.first().map_or("", String::as_str),
         );
+        effects.push(Effect::notice(cause.clone()));
         effects.push(Effect::Tell(AggregatorMsg::Broken(cause)));
         self.stop(now, Some(StopReason::Broken), false, effects);
     }

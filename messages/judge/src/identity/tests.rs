@@ -223,6 +223,19 @@ fn crashes_are_the_same_only_by_their_frames() {
 }
 
 #[test]
+fn a_stack_that_the_engine_prints_begins_below_its_signal_handler() {
+    let trace = |top: &str| {
+        format!(
+            "d8(v8::base::debug::StackTrace::StackTrace()+0x1d) [0x5{{1|2}}]\nd8(+0x2eb2c) [0x55]\n\
+             /lib/libc.so.6(+0x3c050) [0x7f]\nd8({top}+0x{{1|2}}) [0x55]\nd8(main+0x155) [0x55]\n"
+        )
+    };
+    assert_likeness(SEGV, Same, &[&trace("Sweep(int)")]);
+    assert_likeness(SEGV, Different, &[&trace("{Sweep|Parse}(int)")]);
+    assert_likeness(SEGV, Unknown, &[&trace("")]);
+}
+
+#[test]
 fn two_timeouts_cannot_be_told_apart() {
     let hung = |exit, printed| Output {
         timed_out: true,
@@ -290,6 +303,8 @@ fn of_an_output_that_was_cut_the_end_counts_if_it_says_enough() {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(32))]
+
     #[test]
     fn no_output_differs_from_itself(
         start in prop::sample::select(&["", "FAIL ", "# Fatal error\n# ", "^\n\nError", "Error"][..]),

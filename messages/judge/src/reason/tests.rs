@@ -1,6 +1,6 @@
 //! The outputs are shortened samples in the formats of the real programs. Some were written by hand.
 
-use flotilla_messages::{Arg, Captured, Stacks};
+use flotilla_messages::{Arg, Captured, Exit, Stacks};
 use proptest::prelude::*;
 
 use super::*;

@@ -107,9 +107,13 @@ fn five_tests_that_passed_on_a_peer_run_here_for_the_trial() {
         run.pass(BOB);
     }
     assert_eq!(run.all.verdicts().len(), 3);
-    for _ in 0..5 {
+    assert_eq!(run.tests_at(HERE).len(), 5);
+    for _ in 0..4 {
         run.fail_trial();
     }
+    // The refusal ends the last run here, so the peer's result counts for that test.
+    let trial = BaselineTrial::Failed("b: no snapshot".into());
+    run.report(HERE, ExecutorEventKind::BaselineTried(trial));
     assert!(run.is_refused());
     let verdicts = run.all.verdicts();
     assert_eq!(verdicts.len(), 8);
