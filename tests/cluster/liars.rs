@@ -3,7 +3,9 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::fs;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,19 +26,22 @@ use flotilla_scheduler::ConfirmFailures;
 use flotilla_suites::Tree;
 use support::Fixture;
 
-use crate::harness::Cluster;
+use crate::harness::{Cluster, Polls};
 use crate::run::{Ran, cluster, open, options, peers};
 use crate::visitor::{name, stranger};
 
-/// Creates a tree with twenty tests that pass, one that fails, and three that are expected to fail. One job of this
-/// machine takes half a second for them, so that a liar's link is up before the run is over.
-fn tree() -> Fixture {
-    let fixture = Fixture::with(&[("fail", "sleep 0.02; exit 1")]);
+/// Creates a tree with twenty tests that pass, one that fails, and three that are expected to fail. None of them ends
+/// before the file `gate` exists.
+fn tree(gate: &Path) -> Fixture {
+    let wait = format!("until [ -e '{}' ]; do sleep 0.01; done", gate.display());
+    let passes = format!("{wait}; sleep 0.02");
+    let fails = format!("{passes}; exit 1");
+    let fixture = Fixture::with(&[("fail", &fails)]);
     for number in 0..20 {
-        fixture.test(&format!("pass{number}"), "sleep 0.02");
+        fixture.test(&format!("pass{number}"), &passes);
     }
     for number in 0..3 {
-        fixture.test(&format!("known{number}"), "sleep 0.02; exit 1");
+        fixture.test(&format!("known{number}"), &fails);
     }
     fixture.status("[[ALWAYS, {'known*': [FAIL]}]]");
     fixture
@@ -49,13 +54,19 @@ async fn ran(
     tree: &Arc<Tree>,
     manners: &[Manner],
     confirm: ConfirmFailures,
+    received: &Rc<RefCell<Received>>,
 ) -> Ran {
     let mut to = peers(cluster, tree, &[]);
     let mut liars = Vec::new();
-    let given = Given::default();
     for (number, manner) in manners.iter().enumerate() {
         let seed = 100 + number as u8;
-        let liar = Liar::listen(seed, cluster.peers[0].fingerprint, *manner, given.clone()).await;
+        let liar = Liar::listen(
+            seed,
+            cluster.peers[0].fingerprint,
+            *manner,
+            Rc::clone(received),
+        )
+        .await;
         to.peers.push(liar.target());
         liars.push(liar);
     }
@@ -64,12 +75,30 @@ async fn ran(
     Ran::of(options, tree).await
 }
 
-/// Runs a tree with these liars. Asserts that the verdicts are right, and that a notice contains `said`.
-async fn against(manners: &[Manner], said: Option<&str>) {
-    let fixture = tree();
+/// Runs a tree with these liars. Asserts that the verdicts are right, and that a notice contains `said`. Returns what the
+/// liars were sent.
+async fn against(manners: &[Manner], said: Option<&str>) -> Received {
+    let outside = tempfile::tempdir().unwrap();
+    let gate = outside.path().join("gate");
+    let fixture = tree(&gate);
     let tree = open(&fixture, 60);
     let cluster = cluster(1).await;
-    let ran = ran(&cluster, &fixture, &tree, manners, ConfirmFailures::Auto).await;
+    let received = Rc::<RefCell<Received>>::default();
+    let run = ran(
+        &cluster,
+        &fixture,
+        &tree,
+        manners,
+        ConfirmFailures::Auto,
+        &received,
+    );
+    // The local job waits until a liar has a lease. Otherwise it could finish the run before the liar's link is up.
+    let open_gate = async {
+        let mut polls = Polls::new();
+        while received.borrow().leases.is_empty() && polls.next().await {}
+        fs::write(&gate, "").unwrap();
+    };
+    let (ran, ()) = tokio::join!(run, open_gate);
     assert_eq!(ran.exit_code(), 1, "{:?}", ran.notices());
     // One verdict per test, and the right one.
     assert_eq!(ran.verdicts().len(), 24);
@@ -93,16 +122,20 @@ async fn against(manners: &[Manner], said: Option<&str>) {
         );
     }
     cluster.end().await;
+    received.take()
 }
 
 #[actix_rt::test]
 async fn a_peer_that_only_ever_sends_ready_delays_nothing() {
-    against(&[Manner::Silent], None).await;
+    let received = against(&[Manner::Silent], None).await;
+    assert!(!received.leases.is_empty(), "the liar got no lease");
 }
 
 #[actix_rt::test]
 async fn results_that_come_after_withdrawal_are_not_counted() {
-    against(&[Manner::FailsWhatIsWithdrawn], None).await;
+    let received = against(&[Manner::FailsWhatIsWithdrawn], None).await;
+    assert!(!received.leases.is_empty(), "the liar got no lease");
+    assert!(!received.withdrawn.is_empty(), "no lease was withdrawn");
 }
 
 #[actix_rt::test]
@@ -129,7 +162,15 @@ async fn results_for_tests_never_leased_twice_and_of_another_peer_are_not_counte
     let cluster = cluster(1).await;
     // No result of a liar is confirmed, and each liar reports failures for the other one's tests.
     let manners = [Manner::AnswersForOthers; 2];
-    let ran = ran(&cluster, &fixture, &tree, &manners, ConfirmFailures::Off).await;
+    let ran = ran(
+        &cluster,
+        &fixture,
+        &tree,
+        &manners,
+        ConfirmFailures::Off,
+        &Rc::default(),
+    )
+    .await;
     assert_eq!(ran.exit_code(), 0, "{:?}", ran.notices());
     assert_eq!(ran.verdicts().len(), 40);
     // The liars got tests, and the first results for them counted.
@@ -155,6 +196,7 @@ async fn a_peer_that_answers_every_test_with_pass_is_found_out_by_tests_that_are
         &tree,
         &[Manner::Passes],
         ConfirmFailures::Auto,
+        &Rc::default(),
     )
     .await;
     assert_eq!(ran.exit_code(), 0, "{:?}", ran.notices());
@@ -197,19 +239,30 @@ pub struct Liar {
     key: SigningKey,
 }
 
-/// Which leases were given to which liar, shared by all liars of a run.
-pub type Given = Rc<RefCell<BTreeMap<u64, u8>>>;
+/// What the liars of a run were sent.
+#[derive(Default)]
+pub struct Received {
+    /// Each lease, with the seed of the liar that got it.
+    leases: BTreeMap<u64, u8>,
+    /// The leases that were withdrawn.
+    withdrawn: Vec<u64>,
+}
 
 struct Host {
     seed: u8,
     manner: Manner,
-    given: Given,
+    received: Rc<RefCell<Received>>,
     links: BTreeMap<LinkId, Addr<Link<WorkMessage>>>,
 }
 
 impl Liar {
     /// Listens for this client.
-    pub async fn listen(seed: u8, client: Fingerprint, manner: Manner, given: Given) -> Self {
+    pub async fn listen(
+        seed: u8,
+        client: Fingerprint,
+        manner: Manner,
+        received: Rc<RefCell<Received>>,
+    ) -> Self {
         let key: SigningKey = stranger(seed);
         let tls = Tls::new(
             &key,
@@ -220,7 +273,7 @@ impl Liar {
         let host = Host {
             seed,
             manner,
-            given,
+            received,
             links: BTreeMap::new(),
         }
         .start();
@@ -275,8 +328,9 @@ impl Host {
             WorkMessage::Packet(_) => ready(),
             WorkMessage::Assign(leases) => {
                 let numbers: Vec<u64> = leases.iter().map(|lease| lease.lease).collect();
-                self.given
+                self.received
                     .borrow_mut()
+                    .leases
                     .extend(numbers.iter().map(|lease| (*lease, self.seed)));
                 let all = |outcome| {
                     numbers
@@ -296,8 +350,9 @@ impl Host {
                     }
                     Manner::AnswersForOthers => {
                         // Results for leases that other liars have, and for leases that nobody has.
-                        let given = self.given.borrow();
-                        let others = given
+                        let received = self.received.borrow();
+                        let others = received
+                            .leases
                             .iter()
                             .filter(|(_, seed)| **seed != self.seed)
                             .map(|(lease, _)| *lease);
@@ -330,6 +385,7 @@ impl Host {
                 }
             }
             WorkMessage::Withdraw(leases) if self.manner == Manner::FailsWhatIsWithdrawn => {
+                self.received.borrow_mut().withdrawn.extend(&leases);
                 news(
                     leases
                         .into_iter()
