@@ -1,6 +1,6 @@
 //! What tests need of the system to provoke a run.
 
-pub use system::{give_own_console, press_ctrl_c};
+pub use system::*;
 
 /// Ends this process by an invalid access to memory, as a faulty engine does.
 pub fn crash() {
@@ -15,6 +15,21 @@ mod system {
     use std::process::Command;
 
     use rustix::process::{Pid, Signal, kill_process_group};
+    use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTSTP};
+
+    use crate::interrupts::{is_ignored, survive};
+
+    /// Lets the children of this process get the signals that it was told to ignore, by `nohup` or by a shell's `&`.
+    ///
+    /// Children inherit that a signal is ignored, so a test that sends one would wait in vain. They inherit no handler,
+    /// so each ignored signal gets one that does nothing.
+    pub fn stop_passing_on_ignored_signals() {
+        for signal in [SIGHUP, SIGINT, SIGQUIT, SIGTSTP] {
+            if is_ignored(signal) {
+                survive(&[signal]);
+            }
+        }
+    }
 
     /// Prepares a command so that [`press_ctrl_c`] reaches its process, and not the caller.
     pub fn give_own_console(command: &mut Command) {

@@ -31,6 +31,7 @@ use std::process::{Child, Command, Output, Stdio};
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
+use flotilla_os::for_tests::stop_passing_on_ignored_signals;
 use regex::Regex;
 
 /// Returns the path of the real `runner`.
@@ -189,6 +190,7 @@ impl Fixture {
     /// Returns the command of any program, with the environment of a runner on this tree: no settings or daemon of the
     /// user, and a variable that names the tree, by which all processes that are left behind can be found.
     pub fn in_environment(&self, program: &str) -> Command {
+        stop_passing_on_ignored_signals();
         let mut command = Command::new(program);
         command
             .env("FIXTURE", self.dir.path())

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use flotilla_messages::for_tests::reserved_udp_port;
 use flotilla_net::trust::identity::{Home, Ports};
+use flotilla_os::for_tests::stop_passing_on_ignored_signals;
 use rustix::process::{Pid, Signal, geteuid, kill_process};
 
 /// Settings of a daemon that meets no others.
@@ -123,6 +124,7 @@ impl Machine {
 
     /// Returns the command `peerd` with these arguments and only the settings of its home.
     pub fn command(&self, args: &[&str]) -> Command {
+        stop_passing_on_ignored_signals();
         let mut command = Command::new(&self.words[0]);
         command.args(&self.words[1..]);
         if let Some(id) = self.user {
