@@ -13,18 +13,18 @@ lint:
 unit *filter:
     cargo nextest run --workspace --lib {{filter}}
 
-# Run all tests, or those whose names match
+# Run all tests that this machine can run, or those whose names match
 test *filter:
-    cargo nextest run --workspace {{filter}}
+    cargo nextest run --workspace {{filter}} -- $(.ci/runnable)
 
 # Run tests and accept what they print as their snapshots; then read the difference
 snapshots *filter:
-    INSTA_UPDATE=always cargo nextest run --workspace {{filter}}
+    INSTA_UPDATE=always cargo nextest run --workspace {{filter}} -- $(.ci/runnable)
     git diff -- '*.snap'
 
 # Write the generated reference and the output that the book shows; then read the difference
 documents:
-    UPDATE_DOCUMENTS=1 cargo nextest run --workspace -E 'test(documents::) | binary(book)'
+    UPDATE_DOCUMENTS=1 cargo nextest run --workspace -E 'test(documents::) | binary(book)' -- $(.ci/runnable)
     git diff -- README.md docs conf
 
 # Run the demo tree, with these options

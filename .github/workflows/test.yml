@@ -23,6 +23,15 @@ jobs:
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/run
 
+  lint:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - run: .ci/full lint advisories
+      - if: failure()
+        run: cat target/ci-full/*.log
+
   portable:
     strategy:
       fail-fast: false

@@ -12,7 +12,6 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use flotilla_messages::for_tests::skipped;
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
 /// The maximum time for anything, even on a busy machine.
@@ -271,10 +270,8 @@ fn a_second_interrupt_kills_at_once() {
 }
 
 #[test]
+#[ignore = "needs perl"]
 fn a_parent_that_ignores_the_end_of_its_children_does_no_harm() {
-    if which::which("perl").is_err() {
-        return skipped("perl");
-    }
     let mut command = Command::new("perl");
     command.args([
         "-e",

@@ -2,7 +2,6 @@
 
 #![allow(clippy::disallowed_methods, reason = "this is code of tests")]
 
-use std::io::Write;
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -12,9 +11,6 @@ use crate::{
     Arg, Captured, CaseId, ChangedInputs, Exit, ListCommand, ListOutput, ListRunner, Outcome,
     Output, Place, Program, TestCase, TestName, TestReport, Times,
 };
-
-/// The environment variable that turns tests that cannot run here into failures. `.ci/full` sets it.
-pub const NO_SKIPS: &str = "FLOTILLA_NO_SKIPS";
 
 /// Returns a UDP port that the daemons of one test can share, and that stays free until they bind it.
 ///
@@ -128,24 +124,4 @@ pub fn processes_in(dir: &Path) -> usize {
                 .is_ok_and(|cwd| cwd == dir)
         })
         .count()
-}
-
-/// Reports that the current test cannot run on this machine: `skipped: NAME: needs X` on standard error, past the
-/// capture of the test harness. The caller returns.
-///
-/// # Panics
-/// If [`NO_SKIPS`] is set: the test fails.
-pub fn skipped(needs: &str) {
-    let thread = std::thread::current();
-    skipped_as(thread.name().unwrap_or("a test"), needs);
-}
-
-/// As [`skipped`], for a test whose thread does not have its name.
-pub fn skipped_as(name: &str, needs: &str) {
-    assert!(
-        std::env::var_os(NO_SKIPS).is_none(),
-        "{name}: needs {needs}, and {NO_SKIPS} is set"
-    );
-    // Nothing is lost if nobody reads it.
-    let _ = writeln!(std::io::stderr(), "skipped: {name}: needs {needs}");
 }

@@ -8,8 +8,8 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::net::{SocketAddr, UnixDatagram, UnixListener};
 use std::process::{Command, Stdio};
 
-use flotilla_messages::for_tests::{processes_in, skipped};
-use rustix::process::{Pid, Signal, geteuid, kill_process};
+use flotilla_messages::for_tests::processes_in;
+use rustix::process::{Pid, Signal, kill_process};
 use support::Ran;
 use support::machine::{Machine, until};
 
@@ -20,9 +20,7 @@ use crate::guest::{
 /// Tries attacks on a peer with full confinement and on one with partial confinement; each has a result for either.
 fn on_both(attacks: impl Fn(&Guest) -> Vec<(String, [&'static str; 2])>) {
     for (at, extent) in ["full", "partial"].into_iter().enumerate() {
-        let Some(guest) = Guest::of(extent, "") else {
-            continue;
-        };
+        let guest = Guest::of(extent, "");
         let attacks = attacks(&guest);
         guest.assert(&Vec::from_iter(
             attacks
@@ -34,6 +32,7 @@ fn on_both(attacks: impl Fn(&Guest) -> Vec<(String, [&'static str; 2])>) {
 
 /// Regression: any service of the daemon's user, such as ssh-agent or systemd, was one `connect` away.
 #[test]
+#[ignore = "needs confinement"]
 fn sockets_of_the_machine_are_out_of_reach() {
     let dir = tempfile::tempdir().unwrap();
     let [agent, journal] =
@@ -79,23 +78,21 @@ fn sockets_of_the_machine_are_out_of_reach() {
 }
 
 #[test]
+#[ignore = "needs confinement"]
 fn the_network_of_tests_is_the_owners_choice() {
     let tcp = TcpListener::bind("127.0.0.1:0").unwrap();
     let connect = format!("tcp {}", tcp.local_addr().unwrap().port());
     let name = format!("flotilla-{connect}").replace(' ', "-");
     let _open = UnixListener::bind_addr(&SocketAddr::from_abstract_name(&name).unwrap()).unwrap();
-    let Some(guest) = Guest::of("full", "network = \"none\"") else {
-        return;
-    };
+    let guest = Guest::of("full", "network = \"none\"");
     guest.assert(&[(&connect, EPERM), ("socket 10", EPERM), ("socket 1", "ok")]);
-    let Some(guest) = Guest::of("full", "network = \"host\"") else {
-        return;
-    };
+    let guest = Guest::of("full", "network = \"host\"");
     guest.assert(&[(&connect, "ok"), (&format!("unix @{name}"), EPERM)]);
 }
 
 /// Regression: prlimit(2) needs only the same user, and killed or crippled the daemon and other processes.
 #[test]
+#[ignore = "needs confinement"]
 fn other_processes_are_out_of_reach() {
     // A process of the same user that has nothing to do with the peer.
     let bystander = Machine::unprivileged();
@@ -120,6 +117,7 @@ fn other_processes_are_out_of_reach() {
 }
 
 #[test]
+#[ignore = "needs confinement"]
 fn files_and_kernel_objects_of_the_machine_are_out_of_reach() {
     on_both(|guest| {
         let key = guest.peer.path("data/identity.key").display().to_string();
@@ -148,14 +146,10 @@ fn files_and_kernel_objects_of_the_machine_are_out_of_reach() {
 }
 
 #[test]
+#[ignore = "needs root, confinement"]
 fn tests_on_a_peer_of_root_run_as_nobody() {
-    if !geteuid().is_root() {
-        return skipped("root");
-    }
     for extent in ["full", "partial"] {
-        let Some(guest) = Guest::on(Machine::for_user(0), extent, "") else {
-            continue;
-        };
+        let guest = Guest::on(Machine::for_user(0), extent, "");
         let ran = guest.run(
             "id -u; id -G; grep CapPrm /proc/self/status; touch new out/d8.new $TMPDIR/new && echo >> out/d8",
         );
@@ -171,11 +165,10 @@ fn tests_on_a_peer_of_root_run_as_nobody() {
 }
 
 #[test]
+#[ignore = "needs confinement"]
 fn less_than_full_confinement_is_reported_or_refused() {
     for (extent, least) in [("partial", ""), ("off", "confine = \"off\"")] {
-        let Some(guest) = Guest::of(extent, least) else {
-            return;
-        };
+        let guest = Guest::of(extent, least);
         let ran = guest.run("exit 0");
         let words = format!("confinement is {extent}: ");
         assert!(
@@ -227,6 +220,7 @@ fn children(pid: u32) -> Vec<i32> {
 
 /// Regression: a daemon with an empty environment outlived job, revocation and peerd, and zombies piled up.
 #[test]
+#[ignore = "needs confinement"]
 fn no_process_outlives_its_job() {
     const DAEMONS: &str = "for env in '' A=B; do (env -i $env setsid sleep 100 &); done; env -i ./attack hop\n\
                            : > begun; until [ -e go ]; do sleep 0.01; done";
@@ -238,9 +232,7 @@ fn no_process_outlives_its_job() {
             "kill the daemon",
             "kill the supervisor",
         ] {
-            let Some(guest) = Guest::of(extent, "") else {
-                continue;
-            };
+            let guest = Guest::of(extent, "");
             guest.tree.test("daemons", DAEMONS);
             let mut runner = guest
                 .runner()
@@ -273,6 +265,7 @@ fn no_process_outlives_its_job() {
 }
 
 #[test]
+#[ignore = "needs confinement, system-node"]
 fn node_works_with_the_default_settings() {
     const SCRIPT: &str = r#"
         const { once } = require('events'), net = require('net'), assert = require('assert');
@@ -292,22 +285,11 @@ fn node_works_with_the_default_settings() {
           process.exit(0);
         })();
     "#;
-    let Ok(found) = Command::new("node")
+    let found = Command::new("node")
         .args(["-p", "process.execPath"])
-        .output()
-    else {
-        return skipped("node");
-    };
-    let node = Ran(found).stdout();
-    if !["/usr/", "/opt/"]
-        .iter()
-        .any(|installed| node.starts_with(installed))
-    {
-        return skipped("node in /usr or /opt");
-    }
-    let Some(guest) = Guest::of("full", "") else {
-        return;
-    };
+        .output();
+    let node = Ran(found.unwrap()).stdout();
+    let guest = Guest::of("full", "");
     guest.tree.file("script.cjs", SCRIPT);
     let ran = guest.run(&format!("{} script.cjs", node.trim_end()));
     assert_eq!(ran.code(), Some(0), "{}", ran.all());
@@ -315,10 +297,9 @@ fn node_works_with_the_default_settings() {
 
 /// Regression: hosts were tried only on the client, so a shell that runs nothing passed all tests on a peer.
 #[test]
+#[ignore = "needs confinement"]
 fn a_shell_that_does_not_load_its_host_gets_no_verdict_on_a_peer() {
-    let Some(guest) = Guest::of("full", "") else {
-        return;
-    };
+    let guest = Guest::of("full", "");
     let tree = support::test262::checkout();
     let args = [
         "--shell=/bin/true",

@@ -4,8 +4,6 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use flotilla_messages::for_tests::skipped;
-
 use support::machine::Machine;
 use support::{Fixture, Ran};
 
@@ -70,20 +68,20 @@ pub struct Guest {
 
 impl Guest {
     /// Starts a peer of an ordinary user with these lines in `[work]`, on what seems to be a machine that can confine
-    /// tests to this extent. Reports a skipped test if this one cannot.
-    pub fn of(extent: &str, settings: &str) -> Option<Self> {
+    /// tests to this extent. Panics if this one cannot.
+    pub fn of(extent: &str, settings: &str) -> Self {
         Self::on(Machine::unprivileged(), extent, settings)
     }
 
     /// The same on a given machine.
-    pub fn on(peer: Machine, extent: &str, settings: &str) -> Option<Self> {
+    pub fn on(peer: Machine, extent: &str, settings: &str) -> Self {
         let guest = Self::start(peer, extent, settings);
         let status = guest.peer.done(&["status"]);
-        if !status.contains(&format!("confine    {extent}\n")) {
-            skipped(&format!("{extent} confinement: {status}"));
-            return None;
-        }
-        Some(guest)
+        assert!(
+            status.contains(&format!("confine    {extent}\n")),
+            "{status}"
+        );
+        guest
     }
 
     /// The same without a check.

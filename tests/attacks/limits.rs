@@ -18,11 +18,10 @@ fn assert_ends(guest: &Guest, script: &str, reason: &str) {
 }
 
 #[test]
+#[ignore = "needs confinement"]
 fn a_job_above_its_memory_ends() {
     const REASON: &str = "used more than 120 MiB";
-    let Some(guest) = Guest::of("full", "max-memory = 120") else {
-        return;
-    };
+    let guest = Guest::of("full", "max-memory = 120");
     assert_ends(
         &guest,
         "for n in 1 2 3; do setsid ./attack memory 50 & done; wait",
@@ -36,18 +35,15 @@ fn a_job_above_its_memory_ends() {
     );
     // Neither address space nor shared pages are mistaken for more.
     guest.assert(&[("reserve 200", "ok"), ("shared 40", "ok")]);
-    let Some(guest) = Guest::of("partial", "max-memory = 120") else {
-        return;
-    };
+    let guest = Guest::of("partial", "max-memory = 120");
     assert_ends(&guest, "./attack memory 150", REASON);
 }
 
 /// Regression: the peer was given up, and the other tests with it.
 #[test]
+#[ignore = "needs confinement"]
 fn a_test_that_ends_every_job_is_an_infrastructure_error_and_the_others_pass() {
-    let Some(guest) = Guest::of("full", "max-memory = 120") else {
-        return;
-    };
+    let guest = Guest::of("full", "max-memory = 120");
     for (name, script) in [
         ("a", "exit 0"),
         ("attack", "./attack memory 150"),
@@ -90,10 +86,9 @@ fn a_test_that_ends_every_job_is_an_infrastructure_error_and_the_others_pass() {
 }
 
 #[test]
+#[ignore = "needs confinement"]
 fn a_job_has_few_processes_and_dies_before_the_daemon() {
-    let Some(guest) = Guest::of("full", "max-processes = 60") else {
-        return;
-    };
+    let guest = Guest::of("full", "max-processes = 60");
     guest.assert(&[
         ("forks 20", "ok"),
         ("forks 60", "Resource temporarily unavailable"),
@@ -107,10 +102,9 @@ fn a_job_has_few_processes_and_dies_before_the_daemon() {
 }
 
 #[test]
+#[ignore = "needs confinement"]
 fn a_job_cannot_fill_the_disk() {
-    let Some(guest) = Guest::of("full", "max-disk = 5") else {
-        return;
-    };
+    let guest = Guest::of("full", "max-disk = 5");
     assert_eq!(guest.run("! truncate -s 6M file").code(), Some(0));
     let script = "for n in $(seq 200); do head -c 1M /dev/urandom > file$n; sleep 0.05; done";
     assert_ends(&guest, script, "wrote more than 5 MiB");
@@ -118,10 +112,9 @@ fn a_job_cannot_fill_the_disk() {
 
 /// Regression: a test with a long time limit kept all other clients waiting.
 #[test]
+#[ignore = "needs confinement"]
 fn a_job_cannot_keep_the_machine_forever() {
-    let Some(guest) = Guest::of("full", "max-job-seconds = 1") else {
-        return;
-    };
+    let guest = Guest::of("full", "max-job-seconds = 1");
     let ran = guest.run("sleep 100");
     assert!(
         ran.all().contains("the job took more than 1 s"),
@@ -132,10 +125,9 @@ fn a_job_cannot_keep_the_machine_forever() {
 
 /// Regression: the job kept all job slots, beyond `max-test-seconds`.
 #[test]
+#[ignore = "needs confinement"]
 fn a_test_that_stops_its_job_process_ends_its_job() {
-    let Some(guest) = Guest::of("partial", "") else {
-        return;
-    };
+    let guest = Guest::of("partial", "");
     assert_ends(
         &guest,
         "kill -STOP $PPID; sleep 100",
@@ -145,10 +137,9 @@ fn a_test_that_stops_its_job_process_ends_its_job() {
 
 /// Regression: files stayed until the client's next job, or for two weeks.
 #[test]
+#[ignore = "needs confinement"]
 fn what_tests_write_is_removed_at_the_end_of_the_job() {
-    let Some(guest) = Guest::of("full", "") else {
-        return;
-    };
+    let guest = Guest::of("full", "");
     // Twenty long names exceed PATH_MAX. Thousands of levels are left to the test of `remove_tree`, which has no time
     // limit: a file system that is mounted with `discard` can wait for the disk at each directory that it removes.
     let ran = guest.run("attack=$PWD/attack; touch new; mkdir deep; for dir in deep $TMPDIR; do (cd $dir; $attack nest 20); done");
@@ -167,10 +158,9 @@ fn what_tests_write_is_removed_at_the_end_of_the_job() {
 
 /// Regression: the daemon read these files itself, whatever their size, until the kernel killed it.
 #[test]
+#[ignore = "needs confinement"]
 fn sparse_and_endless_files_are_not_read() {
-    let Some(guest) = Guest::of("full", "") else {
-        return;
-    };
+    let guest = Guest::of("full", "");
     let tree = &guest.tree;
     tree.file("test/own/suite.toml", "kind = \"files\"\nfiles = \"*.js\"\ncommand = \"out/d8 {file}\"\n[judge]\nexpected = \"{dir}/{name}.out\"\n");
     for name in ["a", "b", "c"] {
@@ -200,10 +190,9 @@ fn sparse_and_endless_files_are_not_read() {
 
 /// Regression: the daemon read the harness of test262 without any check.
 #[test]
+#[ignore = "needs confinement"]
 fn a_harness_file_that_has_become_a_link_is_not_read() {
-    let Some(guest) = Guest::of("full", "") else {
-        return;
-    };
+    let guest = Guest::of("full", "");
     let tree = support::test262::checkout();
     // The engine plants the link in its probe, and only on the peer.
     tree.file(

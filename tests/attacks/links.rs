@@ -6,7 +6,6 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use crate::sandbox::sandboxed;
 use crate::trees::{CANARY, User, below, scripts};
 use support::{Fixture, Ran};
 
@@ -116,24 +115,23 @@ fn contents(dir: &Path) -> BTreeMap<PathBuf, Option<Vec<u8>>> {
         .collect()
 }
 
-/// Runs a tree in the sandbox, if there is one, and on a worker.
-fn run_all(user: &User, tree: &Fixture, has_sandbox: bool, more: &[&str]) -> Vec<Ran> {
+/// Runs a tree on a worker and in the sandbox.
+fn run_all(user: &User, tree: &Fixture, more: &[&str]) -> [Ran; 2] {
     fs::create_dir_all(tree.path("reports")).unwrap();
-    let mut runs = vec![user.run_on_worker(tree, &[&OPTIONS[..], &["--untrusted-tree"]].concat())];
-    if has_sandbox {
-        runs.push(user.run(tree, &[&OPTIONS[..], &["--sandbox", "-j1"], more].concat()));
-    }
-    runs
+    [
+        user.run_on_worker(tree, &[&OPTIONS[..], &["--untrusted-tree"]].concat()),
+        user.run(tree, &[&OPTIONS[..], &["--sandbox", "-j1"], more].concat()),
+    ]
 }
 
 fn check_trees(kind: u64, make: fn() -> Fixture) {
     let number =
         |name, default| std::env::var(name).map_or(default, |text: String| text.parse().unwrap());
-    let count = number("FLOTILLA_LINK_TREES", 200);
+    // The default gives about each path one turn. Further trees have two links.
+    let count = number("FLOTILLA_LINK_TREES", 100);
     let first = number("FLOTILLA_LINK_SEED", 0);
-    let has_sandbox = sandboxed(&make()).is_some();
     // Without links, tests run and fail, so that their files are read, kept and shown.
-    for ran in run_all(&User::new(), &make(), has_sandbox, &[]) {
+    for ran in run_all(&User::new(), &make(), &[]) {
         assert_eq!(ran.code(), Some(1), "{}", ran.all());
     }
     for seed in (first..first + count).filter(|seed| seed % KINDS == kind) {
@@ -162,7 +160,7 @@ fn check_trees(kind: u64, make: fn() -> Fixture) {
         }
         let before = contents(&user.path("outside"));
         let more: &[&str] = if dice.bool() { &["--update"] } else { &[] };
-        for ran in run_all(&user, &tree, has_sandbox, more) {
+        for ran in run_all(&user, &tree, more) {
             let all = ran.all();
             assert!(
                 !all.contains(CANARY) && !all.contains("panicked"),
@@ -190,21 +188,25 @@ fn check_trees(kind: u64, make: fn() -> Fixture) {
 }
 
 #[test]
+#[ignore = "needs confinement"]
 fn no_link_in_a_tree_of_v8_leads_to_a_canary() {
     check_trees(0, v8);
 }
 
 #[test]
+#[ignore = "needs confinement"]
 fn no_link_in_a_checkout_of_test262_leads_to_a_canary() {
     check_trees(1, test262);
 }
 
 #[test]
+#[ignore = "needs confinement"]
 fn no_link_in_a_checkout_of_node_leads_to_a_canary() {
     check_trees(2, node);
 }
 
 #[test]
+#[ignore = "needs confinement"]
 fn no_link_in_a_tree_of_custom_suites_leads_to_a_canary() {
     check_trees(3, custom);
 }

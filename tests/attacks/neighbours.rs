@@ -9,8 +9,8 @@ use support::Fixture;
 use support::machine::until;
 
 /// Returns a peer with two job slots.
-fn roomy(extent: &str, settings: &str) -> Option<Guest> {
-    let guest = Guest::of(extent, settings)?;
+fn roomy(extent: &str, settings: &str) -> Guest {
+    let guest = Guest::of(extent, settings);
     assert!(
         guest
             .peer
@@ -20,7 +20,7 @@ fn roomy(extent: &str, settings: &str) -> Option<Guest> {
             .status
             .success()
     );
-    Some(guest)
+    guest
 }
 
 /// Starts a run on the peer whose test `held` does this, and then waits for [`release`].
@@ -41,11 +41,10 @@ fn release(guest: &Guest, mut run: Child) {
 }
 
 #[test]
+#[ignore = "needs confinement"]
 fn a_job_cannot_reach_the_files_of_another_one() {
     for extent in ["full", "partial"] {
-        let Some(guest) = roomy(extent, "") else {
-            continue;
-        };
+        let guest = roomy(extent, "");
         let tree = Fixture::new();
         let victim = hold(&guest, &tree, "echo $TMPDIR > tmp; : > $TMPDIR/held");
         let tmp = fs::read_to_string(guest.workspace().join("tmp")).unwrap();
@@ -62,10 +61,9 @@ fn a_job_cannot_reach_the_files_of_another_one() {
 }
 
 #[test]
+#[ignore = "needs confinement"]
 fn jobs_share_the_limit_of_memory_and_the_largest_one_ends() {
-    let Some(guest) = roomy("full", "max-memory = 160") else {
-        return;
-    };
+    let guest = roomy("full", "max-memory = 160");
     let tree = Fixture::new();
     let smaller = hold(&guest, &tree, "head -c 60M /dev/zero > /tmp/file");
     let ran = guest.run("head -c 110M /dev/zero > /tmp/file; sleep 30");
@@ -79,10 +77,9 @@ fn jobs_share_the_limit_of_memory_and_the_largest_one_ends() {
 }
 
 #[test]
+#[ignore = "needs confinement"]
 fn a_local_heavy_test_waits_for_that_of_a_client_but_not_for_a_daemon_that_is_gone() {
-    let Some(guest) = Guest::on(support::machine::Machine::new(), "full", "") else {
-        return;
-    };
+    let guest = Guest::on(support::machine::Machine::new(), "full", "");
     let tree = Fixture::new();
     let own = Fixture::with(&[("held", "test -e released")]);
     for tree in [&tree, &own] {

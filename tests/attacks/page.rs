@@ -366,11 +366,10 @@ fn a_connection_cannot_queue_requests() {
 }
 
 #[test]
+#[ignore = "needs confinement"]
 fn a_test_on_the_hosts_network_gets_no_secret_of_the_page() {
     for extent in ["full", "partial"] {
-        let Some(guest) = Guest::of(extent, &format!("network = \"host\"\n{WEB}")) else {
-            continue;
-        };
+        let guest = Guest::of(extent, &format!("network = \"host\"\n{WEB}"));
         login(&guest.peer);
         let data = guest.peer.path("data").display().to_string();
         let attacks =

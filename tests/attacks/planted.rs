@@ -6,7 +6,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use actix::{Actor, Addr, Context, Handler};
-use flotilla_messages::for_tests::skipped;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding, RemoteNews, WorkMessage};
 use flotilla_messages::wire::Hello;
 use flotilla_messages::{Captured, Exit, Judgement, Outcome, Output};
@@ -39,14 +38,6 @@ fn set_mode(tree: &Fixture, path: &str, mode: u32) {
     fs::set_permissions(tree.path(path), fs::Permissions::from_mode(mode)).unwrap();
 }
 
-fn can_give_files_away() -> bool {
-    let is_root = rustix::process::geteuid().is_root();
-    if !is_root {
-        skipped("root, to create files of another user");
-    }
-    is_root
-}
-
 fn passing() -> Fixture {
     Fixture::with(&[("a", "exit 0")])
 }
@@ -63,10 +54,8 @@ fn listed_by_command() -> Fixture {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_tree_that_another_user_planted_above_runs_nothing() {
-    if !can_give_files_away() {
-        return;
-    }
     for planted in [
         "",
         "test",
@@ -275,10 +264,8 @@ fn the_history_follows_no_planted_link() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn the_history_of_another_user_is_not_used() {
-    if !can_give_files_away() {
-        return;
-    }
     let tree = passing();
     says(&inside(&tree, &[]), 0, &[]);
     lchown(tree.path("out/.flotilla"), Some(EVE), None).unwrap();

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use actix::{Actor, Context, Handler};
 use ed25519_dalek::SigningKey;
-use flotilla_messages::for_tests::{reserved_udp_port, skipped};
+use flotilla_messages::for_tests::reserved_udp_port;
 use flotilla_messages::port::status::StatusMessage;
 use flotilla_messages::statement::Statement;
 use flotilla_messages::wire::Hello;
@@ -20,7 +20,7 @@ use flotilla_messages::{Datagram, DatagramKind, Fingerprint, Presence};
 use flotilla_net::link::{Admission, Link, LinkEvent, LinkNews, SendMessage, Settings, Tls};
 use flotilla_net::trust::TrustedKeys;
 use flotilla_os::unix_seconds;
-use rustix::process::{Resource, Rlimit, Uid, geteuid, getrlimit, setrlimit};
+use rustix::process::{Resource, Rlimit, Uid, getrlimit, setrlimit};
 use serde_json::Value;
 use support::machine::{Machine, failed, succeeded, until};
 use support::{Fixture, Ran};
@@ -142,7 +142,7 @@ async fn silent_local_connections_do_not_block_revoke() {
 }
 
 #[test]
-fn another_user_is_refused_at_the_local_port_even_if_the_modes_let_them_in() {
+fn the_local_port_is_a_socket_for_its_owner_alone() {
     let machine = running();
     let socket = machine.home().socket();
     assert_eq!(machine.ports().unwrap().local, None, "TCP only on request");
@@ -150,9 +150,13 @@ fn another_user_is_refused_at_the_local_port_even_if_the_modes_let_them_in() {
         fs::metadata(&socket).unwrap().permissions().mode() & 0o777,
         0o600
     );
-    if !geteuid().is_root() {
-        return skipped("root");
-    }
+}
+
+#[test]
+#[ignore = "needs root"]
+fn another_user_is_refused_at_the_local_port_even_if_the_modes_let_them_in() {
+    let machine = running();
+    let socket = machine.home().socket();
     for (path, mode) in socket.ancestors().zip([0o666, 0o755, 0o755, 0o755]) {
         fs::set_permissions(path, Permissions::from_mode(mode)).unwrap();
     }
@@ -169,10 +173,8 @@ fn another_user_is_refused_at_the_local_port_even_if_the_modes_let_them_in() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn root_can_ask_the_daemon_of_a_service_user() {
-    if !geteuid().is_root() {
-        return skipped("root");
-    }
     let machine = Machine::bare();
     std::os::unix::fs::chown(machine.dir.path(), Some(OTHER_USER), None).unwrap();
     let as_service = |like: Command| {

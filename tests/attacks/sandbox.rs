@@ -4,14 +4,14 @@ use std::os::unix::fs::symlink;
 use std::os::unix::net::UnixListener;
 use std::process::Command;
 
-use flotilla_messages::for_tests::{processes_in, skipped};
+use flotilla_messages::for_tests::processes_in;
 
 use crate::guest::{ECONNREFUSED, ENOENT, EROFS, ESRCH, assert_results, hostile_tree};
 use support::terminal::Terminal;
 use support::{Fixture, Ran, until};
 
-/// Returns the command that runs a tree in a sandbox. Reports a skipped test if that would not be a full one.
-pub fn sandboxed(tree: &Fixture) -> Option<Command> {
+/// Returns the command of a run in the sandbox. Panics unless its confinement is full.
+pub fn sandboxed(tree: &Fixture) -> Command {
     let args = ["--sandbox", "--variants=default"];
     let command = |tree: &Fixture| {
         let mut command = tree.command(&args);
@@ -20,20 +20,16 @@ pub fn sandboxed(tree: &Fixture) -> Option<Command> {
         command
     };
     let complaint = Ran(command(&Fixture::with(&[("empty", "")])).output().unwrap()).stderr();
-    if !complaint.is_empty() {
-        skipped(&format!("full confinement: {complaint}"));
-        return None;
-    }
-    Some(command(tree))
+    assert_eq!(complaint, "");
+    command(tree)
 }
 
 #[test]
+#[ignore = "needs confinement"]
 fn tests_get_the_tree_and_nothing_else_of_the_user() {
     let tree = hostile_tree();
     let secret = tempfile::NamedTempFile::new().unwrap();
-    let Some(runner) = sandboxed(&tree) else {
-        return;
-    };
+    let runner = sandboxed(&tree);
     tree.file(".git/config", "");
     // Regression: this passed for a file that the engine loads.
     symlink(secret.path(), tree.path("out/icudtl.dat")).unwrap();
@@ -51,6 +47,7 @@ fn tests_get_the_tree_and_nothing_else_of_the_user() {
 }
 
 #[test]
+#[ignore = "needs confinement"]
 fn the_report_is_the_same_as_without_a_sandbox() {
     let tree = Fixture::with(&[
         ("a", "echo good"),
@@ -58,9 +55,7 @@ fn the_report_is_the_same_as_without_a_sandbox() {
         ("c", "kill -SEGV $$"),
     ]);
     for option in ["--show-output=all", "--no-capture"] {
-        let Some(runner) = sandboxed(&tree) else {
-            return;
-        };
+        let runner = sandboxed(&tree);
         let [inside, outside] =
             [runner, tree.command(&["--variants=default"])].map(|mut runner| {
                 let ran = Ran(runner
@@ -79,11 +74,10 @@ fn the_report_is_the_same_as_without_a_sandbox() {
 }
 
 #[test]
+#[ignore = "needs confinement"]
 fn a_test_that_changes_the_engine_ends_the_run() {
     let tree = Fixture::with(&[("a", "echo >>out/d8")]);
-    let Some(mut runner) = sandboxed(&tree) else {
-        return;
-    };
+    let mut runner = sandboxed(&tree);
     let ran = Ran(runner.output().unwrap());
     assert!(
         ran.code() == Some(5) && ran.all().contains("out/d8 has changed"),
@@ -93,11 +87,10 @@ fn a_test_that_changes_the_engine_ends_the_run() {
 }
 
 #[test]
+#[ignore = "needs confinement"]
 fn keys_reach_the_sandbox_and_it_ends_with_the_runner() {
     let tree = Fixture::with(&[("long", "echo half way; : > begun; exec sleep 100")]);
-    let Some(mut runner) = sandboxed(&tree) else {
-        return;
-    };
+    let mut runner = sandboxed(&tree);
     // By this variable, the processes of the tree are found.
     runner.arg("--env=FIXTURE");
     let mut terminal = Terminal::new(80);
@@ -128,6 +121,7 @@ fn keys_reach_the_sandbox_and_it_ends_with_the_runner() {
 
 /// Regression: a test replaced the directory of a report by a link to the home, and the report became `.bashrc`.
 #[test]
+#[ignore = "needs confinement"]
 fn a_test_cannot_redirect_a_report() {
     cannot_redirect("--junitout");
     cannot_redirect("--html");
@@ -141,9 +135,7 @@ fn cannot_redirect(option: &str) {
     )]);
     tree.file("reports/.bashrc", "");
     for (code, why) in [(5, "replaced by a link"), (2, "follow no links")] {
-        let Some(mut runner) = sandboxed(&tree) else {
-            return;
-        };
+        let mut runner = sandboxed(&tree);
         let ran = Ran(runner
             .arg(option)
             .arg(tree.root().join("reports/.bashrc"))

@@ -5,7 +5,6 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use crate::sandbox::sandboxed;
 use support::{Fixture, Ran, runner_path, test262};
 
 /// What no output may have, and no other machine.
@@ -180,6 +179,7 @@ fn nothing_of_the_home_of_peerd_is_sent_even_if_the_user_names_it() {
 }
 
 #[test]
+#[ignore = "needs confinement"]
 fn a_private_file_is_no_program() {
     let user = User::new();
     let script = user.file("script", &format!("#!/bin/sh\n# {CANARY}"), 0o700);
@@ -195,13 +195,12 @@ fn a_private_file_is_no_program() {
         symlink(&script, tree.path("link")).unwrap();
         says(&user.run_on_worker(&tree, &[]), 2, &["--inputs"]);
         assert!(!user.has_sent_canary());
-        if sandboxed(&tree).is_some() {
-            says(&user.run(&tree, &["--sandbox"]), 5, &["--inputs"]);
-        }
+        says(&user.run(&tree, &["--sandbox"]), 5, &["--inputs"]);
     }
 }
 
 #[test]
+#[ignore = "needs confinement"]
 fn a_program_in_path_is_mounted_and_printed_once() {
     let user = User::new();
     let tool = user.file("bin/tool", "#!/bin/sh\n[ $1 != list ] || echo one", 0o755);
@@ -210,9 +209,6 @@ fn a_program_in_path_is_mounted_and_printed_once() {
         "test/s/suite.toml",
         "kind = 'list'\nlist = 'tool list'\ncommand = 'tool {name}'",
     );
-    if sandboxed(&tree).is_none() {
-        return;
-    }
     let path = format!("{}:/usr/bin:/bin", user.path("bin").display());
     let ran = Ran(user
         .command(&tree, &["--sandbox"])
@@ -288,6 +284,7 @@ fn a_secret_is_not_shown_as_the_content_of_a_trees_file() {
 }
 
 #[test]
+#[ignore = "needs confinement"]
 fn commands_that_list_tests_run_in_the_sandbox_or_not_at_all() {
     let user = User::new();
     let tree = scripts("", "");
@@ -308,26 +305,22 @@ fn commands_that_list_tests_run_in_the_sandbox_or_not_at_all() {
         &["--untrusted-tree refuses"],
     );
     assert!(!tree.path("listed").exists());
-    if sandboxed(&tree).is_some() {
-        says(&user.run(&tree, &["--list", "--sandbox"]), 0, &["s/one"]);
-        says(
-            &user.run(&tree, &["--sandbox", "--untrusted-tree"]),
-            0,
-            &["1 passed"],
-        );
-    }
+    says(&user.run(&tree, &["--list", "--sandbox"]), 0, &["s/one"]);
+    says(
+        &user.run(&tree, &["--sandbox", "--untrusted-tree"]),
+        0,
+        &["1 passed"],
+    );
 }
 
 #[test]
+#[ignore = "needs confinement"]
 fn sandboxed_tests_get_the_variables_of_peers_and_cannot_change_the_settings() {
     let user = User::new();
     let tree = scripts(
         "",
         r#"[ "$TZ $ASKED $TOKEN" = "UTC yes " ] && ! (echo >>runner.toml)"#,
     );
-    if sandboxed(&tree).is_none() {
-        return;
-    }
     tree.file("runner.toml", "jobs = 1");
     let mut command = user.command(&tree, &["--sandbox", "--env=ASKED"]);
     command.envs([("TZ", "UTC"), ("ASKED", "yes"), ("TOKEN", CANARY)]);
@@ -341,6 +334,7 @@ fn sandboxed_tests_get_the_variables_of_peers_and_cannot_change_the_settings() {
 }
 
 #[test]
+#[ignore = "needs confinement"]
 fn git_runs_no_command_of_a_repository() {
     let user = User::new();
     let tree = scripts("", "");
@@ -354,9 +348,7 @@ fn git_runs_no_command_of_a_repository() {
             .status
             .success()
     };
-    if !git(".", "init") {
-        return flotilla_messages::for_tests::skipped("git");
-    }
+    assert!(git(".", "init"));
     tree.file(".gitignore", "ignored\n");
     let repositories = ["test/s/ignored", "test/s/module", "test/s/untracked", "."];
     let owned = format!("touch {}; false", user.path("owned").display());
@@ -375,11 +367,7 @@ fn git_runs_no_command_of_a_repository() {
         tree.file(&format!("{dir}/file"), "new");
     }
     tree.file("test/s/a.sh", "true");
-    let in_sandbox = sandboxed(&tree).map(|_| "--sandbox");
-    for mode in ["--no-history", "--untrusted-tree"]
-        .into_iter()
-        .chain(in_sandbox)
-    {
+    for mode in ["--no-history", "--untrusted-tree", "--sandbox"] {
         says(
             &user.run(&tree, &["--list", "-E", "changed(HEAD)", mode]),
             0,
@@ -405,6 +393,7 @@ fn update_writes_neither_outside_nor_where_commands_are_configured() {
 }
 
 #[test]
+#[ignore = "needs confinement"]
 fn a_tree_cannot_talk_a_later_command_into_running_its_listing() {
     let user = User::new();
     let tree = scripts("", "");
@@ -430,11 +419,9 @@ fn a_tree_cannot_talk_a_later_command_into_running_its_listing() {
         &["--untrusted-tree refuses"],
     );
     fs::remove_file(tree.path("runner.toml")).unwrap();
-    if sandboxed(&tree).is_some() {
-        says(&user.run(&tree, &["--sandbox"]), 0, &["1 passed"]);
-        user.run(&tree, &["why", "s/one"]);
-        assert!(!owned.exists());
-    }
+    says(&user.run(&tree, &["--sandbox"]), 0, &["1 passed"]);
+    user.run(&tree, &["why", "s/one"]);
+    assert!(!owned.exists());
 }
 
 #[test]

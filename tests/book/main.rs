@@ -37,7 +37,7 @@ fn main() -> ExitCode {
         if page.commands().next().is_none() {
             continue;
         }
-        let is_ignored = page.is_for_full_ci;
+        let is_ignored = page.is_ignored;
         let trial = Trial::test(name.clone(), move || check(&name, &text, &page));
         trials.push(trial.with_ignored_flag(is_ignored));
     }
@@ -46,7 +46,8 @@ fn main() -> ExitCode {
 
 /// Returns the paths of all pages, relative to the repository.
 fn names_of_pages() -> Vec<String> {
-    let mut names = vec!["README.md".to_owned()];
+    // Without the `./`, a filter for this page would also match docs/README.md.
+    let mut names = vec!["./README.md".to_owned()];
     for entry in WalkDir::new(Path::new(REPOSITORY).join("docs")).sort_by_file_name() {
         let path = entry.unwrap().into_path();
         if path.extension().is_some_and(|extension| extension == "md") {
@@ -85,10 +86,8 @@ fn check(name: &str, text: &str, page: &Page) -> Result<(), Failed> {
         }
         fs::write(Path::new(REPOSITORY).join(name), lines.join("\n") + "\n").unwrap();
     }
-    match transcript.end {
-        session::End::Complete => {}
-        session::End::Lacks(what) => flotilla_messages::for_tests::skipped_as(name, &what),
-        session::End::Broke(log) => writeln!(faults, "{name}: {log}").unwrap(),
+    if let Some(log) = transcript.breakdown {
+        writeln!(faults, "{name}: {log}").unwrap();
     }
     if faults.is_empty() {
         return Ok(());

@@ -7,7 +7,7 @@ use regex::Regex;
 
 /// A comment that tells the test something, with its key and its value.
 static COMMENT: LazyLock<Regex> =
-    LazyLock::new(|| Regex::new(r"^<!-- (run|file|through|varies|only in): (.*) -->$").unwrap());
+    LazyLock::new(|| Regex::new(r"^<!-- (run|file|through|varies|ignore): (.*) -->$").unwrap());
 
 /// A call of `runner` or `peerd` in a script.
 static OUR_COMMAND: LazyLock<Regex> =
@@ -22,8 +22,8 @@ pub struct Page {
     pub steps: Vec<Step>,
     /// What differs between two runs of this page, besides what does on all pages.
     pub varying: Vec<Regex>,
-    /// Whether it needs a real tree, a server or much time.
-    pub is_for_full_ci: bool,
+    /// Whether it needs what not every machine has, or much time.
+    pub is_ignored: bool,
 }
 
 pub enum Step {
@@ -71,7 +71,7 @@ impl Page {
                     "file" => file = Some(value),
                     "through" => wrapper = Some(value),
                     "varies" => page.varying.push(Regex::new(&value).unwrap()),
-                    _ => page.is_for_full_ci = true,
+                    _ => page.is_ignored = true,
                 }
             } else if let Some(language) = line.trim_start().strip_prefix("```") {
                 let block: Vec<(usize, &str)> = lines

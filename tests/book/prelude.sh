@@ -19,18 +19,10 @@ setup() {
   source "$REPOSITORY/tests/book/setups/$1.sh"
 }
 
-# Skips the rest of the page, because this machine lacks $1.
+# Fails the page, because this machine lacks $1.
 lacks() {
-  printf %s "$1" >"$SCRATCH/lacks"
-  exit
-}
-
-# Skips the rest of the page unless these programs are installed.
-needs() {
-  local program
-  for program in "$@"; do
-    command -v "$program" >/dev/null || lacks "$program"
-  done
+  echo "this machine lacks $1"
+  exit 1
 }
 
 # Runs the command $1 when the page ends, however it ends.

@@ -23,21 +23,14 @@ const INHERITED: [&str; 2] = ["PATH", "LANG"];
 pub struct Transcript {
     /// One for each command that the reader sees, as far as the session came.
     pub commands: Vec<Ran>,
-    pub end: End,
+    /// Why the session did not come to its end: a hidden step failed, or the time was up.
+    pub breakdown: Option<String>,
 }
 
 pub struct Ran {
     /// Standard output and standard error together.
     pub output: String,
     pub exit_code: u8,
-}
-
-pub enum End {
-    Complete,
-    /// The rest of the page needs what is named here.
-    Lacks(String),
-    /// A hidden step failed, or the time was up. The text explains it.
-    Broke(String),
 }
 
 pub fn run(page: &Page) -> Transcript {
@@ -77,20 +70,21 @@ pub fn run(page: &Page) -> Transcript {
         })
     });
     let commands: Vec<Ran> = commands.collect();
-    let end = if let Some(what) = read("lacks") {
-        End::Lacks(what)
-    } else if let Some(stopped) = page.commands().nth(commands.len()) {
+    let breakdown = if let Some(stopped) = page.commands().nth(commands.len()) {
         let output = read(&format!("{}.output", stopped.line)).unwrap_or_default();
         let (line, log) = (stopped.line, read("log").unwrap());
-        End::Broke(format!(
+        Some(format!(
             "{status} before line {line} was done\n{log}{output}"
         ))
     } else if !status.success() {
-        End::Broke(format!("{status}\n{}", read("log").unwrap()))
+        Some(format!("{status}\n{}", read("log").unwrap()))
     } else {
-        End::Complete
+        None
     };
-    Transcript { commands, end }
+    Transcript {
+        commands,
+        breakdown,
+    }
 }
 
 /// Returns the steps as calls of the functions in prelude.sh.

@@ -10,7 +10,6 @@ use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 
 use base64ct::{Base64, Encoding};
-use flotilla_messages::for_tests::skipped;
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::{Value, json};
 use support::until;
@@ -37,14 +36,10 @@ pub struct Browser {
 }
 
 impl Browser {
-    /// Starts `FLOTILLA_CHROMIUM`, or else `chromium`. If there is none, the test is skipped.
-    pub fn start() -> Option<Self> {
-        let Ok(program) =
-            which::which(std::env::var_os("FLOTILLA_CHROMIUM").unwrap_or("chromium".into()))
-        else {
-            skipped("chromium");
-            return None;
-        };
+    /// Starts `FLOTILLA_CHROMIUM`, or else `chromium`.
+    pub fn start() -> Self {
+        let name = std::env::var_os("FLOTILLA_CHROMIUM").unwrap_or("chromium".into());
+        let program = which::which(name).unwrap();
         let mut browser = Self {
             tools: DevTools::start(&program),
         };
@@ -53,7 +48,7 @@ impl Browser {
         }
         browser.viewport(1280, 800);
         browser.dark(false);
-        Some(browser)
+        browser
     }
 
     /// Goes to an address and waits until the page is loaded.

@@ -1,13 +1,11 @@
 //! Which tests are found, through the real binary: a run is never smaller than requested, and each test can be named.
 
 use std::fs;
-use std::io::ErrorKind;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use flotilla_messages::for_tests::skipped;
 use support::{Fixture, Ran, says, until};
 
 use crate::DETACH;
@@ -35,28 +33,19 @@ fn listed_by(script: &str) -> Fixture {
     tree
 }
 
-/// Runs the runner as a user who cannot read everything, or returns `None` after a message if that is not possible.
-fn run_as_nobody(tree: &Fixture, args: &[&str]) -> Option<Ran> {
+/// Runs the runner as a user who cannot read everything.
+fn run_as_nobody(tree: &Fixture) -> Ran {
     const NOBODY: u32 = 65534;
-    let mut command = tree.command(args);
-    command.arg("--no-history");
-    if fs::metadata("/proc/self")
-        .map(|own| std::os::unix::fs::MetadataExt::uid(&own))
-        .unwrap()
-        == 0
-    {
-        fs::set_permissions(tree.root(), fs::Permissions::from_mode(0o755)).unwrap();
-        command.uid(NOBODY).gid(NOBODY);
+    if !rustix::process::geteuid().is_root() {
+        return tree.run(&["--no-history"]);
     }
-    let output = command.output();
-    if output
-        .as_ref()
-        .is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
-    {
-        skipped("a runner that every user can start");
-        return None;
-    }
-    Some(Ran(output.unwrap()))
+    fs::set_permissions(tree.root(), fs::Permissions::from_mode(0o755)).unwrap();
+    // The build may be in a directory that only root can enter.
+    let program = tree.path("runner");
+    support::place_program(support::runner_path(), &program);
+    let mut command = tree.in_environment(program.to_str().unwrap());
+    command.args(tree.command(&["--no-history"]).get_args());
+    Ran(command.uid(NOBODY).gid(NOBODY).output().unwrap())
 }
 
 /// Such a directory was passed over, and the run was green.
@@ -66,9 +55,8 @@ fn a_directory_that_cannot_be_read_ends_the_run_before_it_begins() {
         let tree = own(&[("a", ""), ("d/b", "exit 1")]);
         tree.test("d/c", "exit 1");
         fs::set_permissions(tree.path(locked), fs::Permissions::from_mode(0o000)).unwrap();
-        let ran = run_as_nobody(&tree, &[]);
+        let ran = run_as_nobody(&tree);
         fs::set_permissions(tree.path(locked), fs::Permissions::from_mode(0o755)).unwrap();
-        let Some(ran) = ran else { return };
         says(
             &ran,
             5,
@@ -394,9 +382,7 @@ fn names_that_are_not_utf8_are_refused_with_their_bytes() {
     use std::os::unix::ffi::OsStrExt;
     let tree = own(&[("a", "")]);
     let odd = OsStr::from_bytes(b"b\xff.sh");
-    if fs::write(tree.path("test/own").join(odd), "").is_err() {
-        return skipped("a file system with names that are not UTF-8");
-    }
+    fs::write(tree.path("test/own").join(odd), "").unwrap();
     says(
         &tree.run(&["own"]),
         5,

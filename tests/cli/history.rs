@@ -3,7 +3,6 @@
 use std::fs;
 use std::path::PathBuf;
 
-use flotilla_messages::for_tests::skipped;
 use insta::assert_snapshot;
 use support::{Fixture, Ran, json};
 
@@ -263,17 +262,8 @@ fn reports_say_where_the_time_went_and_agree_with_the_exit_code() {
     }
 }
 
-/// Runs with a file system mounted where the history belongs. Reports a skipped test and returns `None` if it cannot be
-/// mounted.
-fn mounted(tree: &Fixture, options: &str) -> Option<Ran> {
-    if !rustix::process::geteuid().is_root() {
-        skipped("root, to mount a file system");
-        return None;
-    }
-    if which::which("unshare").is_err() {
-        skipped("unshare, to mount a file system");
-        return None;
-    }
+/// Runs with a file system mounted where the history belongs.
+fn mounted(tree: &Fixture, options: &str) -> Ran {
     let place = tree.path("out/.flotilla");
     fs::create_dir_all(&place).unwrap();
     let runner = tree.command(&["-j2", "--variants=default", "--no-network"]);
@@ -288,23 +278,14 @@ fn mounted(tree: &Fixture, options: &str) -> Option<Ran> {
         ])
         .args([options.as_ref(), place.as_os_str(), runner.get_program()])
         .args(runner.get_args());
-    let ran = command.output().map(Ran).unwrap();
-    if ran.code() == Some(99) {
-        skipped(&format!(
-            "a file system that can be mounted: {}",
-            ran.stderr()
-        ));
-        return None;
-    }
-    Some(ran)
+    Ran(command.output().unwrap())
 }
 
 #[test]
+#[ignore = "needs root, namespaces"]
 fn a_full_disk_only_costs_a_message() {
     let tree = tree();
-    let Some(ran) = mounted(&tree, "size=16k") else {
-        return;
-    };
+    let ran = mounted(&tree, "size=16k");
     assert_eq!(
         (ran.code(), ran.stderr().lines().count()),
         (Some(0), 1),
@@ -320,11 +301,10 @@ fn a_full_disk_only_costs_a_message() {
 }
 
 #[test]
+#[ignore = "needs root, namespaces"]
 fn a_read_only_disk_only_costs_a_message() {
     let tree = tree();
-    let Some(ran) = mounted(&tree, "ro") else {
-        return;
-    };
+    let ran = mounted(&tree, "ro");
     assert_eq!(
         (ran.code(), ran.stderr().lines().count()),
         (Some(0), 1),

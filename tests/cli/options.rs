@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use flotilla_messages::for_tests::skipped;
 use insta::assert_snapshot;
 use support::{BUILD_CONFIG, Fixture, Ran, json};
 
@@ -406,6 +405,7 @@ fn random_stress_of_the_collector_is_flags_and_variables() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn valgrind_goes_before_the_command_where_the_tree_has_its_script() {
     let tree = Fixture::with(&[("a", "[ \"$UNDER\" = valgrind ]")]);
     let missing = tree.run(&["--valgrind"]);
@@ -419,10 +419,6 @@ fn valgrind_goes_before_the_command_where_the_tree_has_its_script() {
         "import os, sys\nos.environ['UNDER'] = 'valgrind'\nos.execv(sys.argv[1], sys.argv[1:])\n";
     tree.file("tools/run-valgrind.py", script);
     let ran = tree.run(&["--valgrind"]);
-    if ran.stderr().contains("no Python in PATH") {
-        skipped("Python");
-        return;
-    }
     assert_eq!(ran.code(), Some(0), "{}", ran.all());
 }
 

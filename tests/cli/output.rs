@@ -2,7 +2,6 @@
 
 use std::process::Command;
 
-use flotilla_messages::for_tests::skipped;
 use support::test262::checkout;
 use support::{Fixture, json, runner_path};
 
@@ -164,6 +163,7 @@ fn no_style_lets_a_test_control_the_terminal() {
 }
 
 #[test]
+#[ignore = "needs script"]
 fn the_bar_lets_no_test_control_the_terminal() {
     let tree = Fixture::with(&[("\x1b[2Jname", "printf 'one\\033[?1049h'; sleep 0.5; exit 1")]);
     let command = format!(
@@ -171,12 +171,10 @@ fn the_bar_lets_no_test_control_the_terminal() {
         tree.root().display(),
         runner = runner_path()
     );
-    let Ok(ran) = Command::new("script")
+    let ran = Command::new("script")
         .args(["-qec", &command, "/dev/null"])
         .output()
-    else {
-        return skipped("script");
-    };
+        .unwrap();
     let out = String::from_utf8_lossy(&ran.stdout);
     assert!(
         out.contains(r#""mjsunit/\u{1b}[2Jname""#) && out.contains("one\\x1b[?1049h"),

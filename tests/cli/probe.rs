@@ -111,10 +111,9 @@ fn a_written_host_is_that_of_the_probe_and_can_be_checked() {
 }
 
 #[test]
+#[ignore = "needs node"]
 fn a_renamed_node_gets_its_shipped_host() {
-    let Ok(node) = which::which("node") else {
-        return flotilla_messages::for_tests::skipped("node is not in PATH");
-    };
+    let node = which::which("node").unwrap();
     let tree = with_shell(Fixture::empty(), &format!("exec {} \"$@\"", node.display()));
     says(&tree.subcommand(&["host", "init", "./myjs"]), 0, &[]);
     assert!(

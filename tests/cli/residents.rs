@@ -5,7 +5,6 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use flotilla_messages::for_tests::skipped;
 use rustix::process::{Pid, Signal, kill_process};
 use support::test262::checkout;
 use support::{Fixture, Ran, json, until};
@@ -52,25 +51,31 @@ fn distinct(values: Vec<String>) -> usize {
     ignore = "the portable backend has no fork server"
 )]
 fn forks_share_a_parent_but_neither_state_nor_random_numbers() {
+    check_forks(&[]);
+}
+
+#[test]
+#[cfg(not(feature = "portable"))]
+#[ignore = "needs confinement"]
+fn forks_in_the_sandbox_share_a_parent_but_neither_state_nor_random_numbers() {
+    check_forks(&["--sandbox"]);
+}
+
+fn check_forks(args: &[&str]) {
     let code = "assert(!globalThis.mark); globalThis.mark = true; var stat = read('/proc/self/stat').split(' ');\
         assert.sameValue(stat[0], stat[4]); print('parent=' + stat[3]); print('random=' + Math.random());\
         print('server=' + read('/proc/self/cmdline').includes('--fork-server'));";
     let tree = with(&[code; 6]);
-    for args in [&[][..], &["--sandbox"]] {
-        let ran = run(&tree, args);
-        if ran.stderr().contains("cannot use --sandbox") {
-            return skipped("confinement");
-        }
-        assert_eq!(after(&ran, "server="), ["true"; 6], "{}", ran.all());
-        assert_eq!(
-            [
-                distinct(after(&ran, "parent=")),
-                distinct(after(&ran, "random="))
-            ],
-            [1, 6]
-        );
-        assert!(tree.processes().is_empty());
-    }
+    let ran = run(&tree, args);
+    assert_eq!(after(&ran, "server="), ["true"; 6], "{}", ran.all());
+    assert_eq!(
+        [
+            distinct(after(&ran, "parent=")),
+            distinct(after(&ran, "random="))
+        ],
+        [1, 6]
+    );
+    assert!(tree.processes().is_empty());
 }
 
 #[test]
@@ -353,16 +358,20 @@ fn one_difference_ends_warm_running() {
 }
 
 #[test]
-fn real_engines_have_the_same_verdicts_warm() {
+fn the_built_in_shell_needs_no_warming() {
     let tree = checkout();
     support::says(
         &tree.run(&["--warm", "language/import"]),
         0,
         &["--warm has no effect"],
     );
-    let Ok(node) = which::which("node") else {
-        return skipped("node");
-    };
+}
+
+#[test]
+#[ignore = "needs node"]
+fn real_engines_have_the_same_verdicts_warm() {
+    let tree = checkout();
+    let node = which::which("node").unwrap();
     let verdicts = |args: &[&str]| {
         let ran =
             tree.run(&[&ONE_BY_ONE[..4], &["--shell", node.to_str().unwrap()], args].concat());

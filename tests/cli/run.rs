@@ -391,9 +391,10 @@ fn few_descriptors_mean_fewer_jobs_and_no_lost_test() {
 
 #[test]
 fn a_full_disk_under_stdout_does_not_lose_the_run() {
-    let Ok(full) = std::fs::OpenOptions::new().write(true).open("/dev/full") else {
-        return;
-    };
+    let full = std::fs::OpenOptions::new()
+        .write(true)
+        .open("/dev/full")
+        .unwrap();
     let tree = Fixture::with(&[("fail", "exit 1"), ("mark", "touch \"$FIXTURE/ran\"")]);
     let results = tree.path("results.json");
     let mut command = tree.command(&[&format!("--json-test-results={}", results.display())]);

@@ -3,7 +3,6 @@
 use std::fs;
 use std::process::Command;
 
-use flotilla_messages::for_tests::skipped;
 use support::runs::text;
 use support::{Fixture, Ran, says};
 
@@ -30,9 +29,8 @@ int main(int count, char **words) {
 }
 "#;
 
-/// Returns a tree with the tests `crash` and `hang`, and this debugger in `bin`. `None` if that or
-/// the compiler is missing.
-fn with_program(debugger: &str, flag: &str) -> Option<Fixture> {
+/// Returns a tree with the tests `crash` and `hang`, and this debugger in `bin`.
+fn with_program(debugger: &str, flag: &str) -> Fixture {
     let tree = Fixture::with(&[
         ("crash", "exec ./program crash"),
         ("hang", "exec ./program"),
@@ -41,15 +39,13 @@ fn with_program(debugger: &str, flag: &str) -> Option<Fixture> {
     let mut cc = Command::new("cc");
     cc.args([flag, "-pthread", "program.c", "-o", "program"])
         .current_dir(tree.root());
-    let (Ok(path), Ok(true)) = (which::which(debugger), cc.status().map(|it| it.success())) else {
-        skipped(&format!("cc and {debugger}"));
-        return None;
-    };
+    assert!(cc.status().unwrap().success());
+    let path = which::which(debugger).unwrap();
     tree.program(
         &format!("bin/{debugger}"),
         format!("#!/bin/sh\nexec {} \"$@\"\n", path.display()),
     );
-    Some(tree)
+    tree
 }
 
 /// Runs tests with no other debuggers than those in the tree's `bin`.
@@ -65,9 +61,7 @@ fn may_attach() -> bool {
 }
 
 fn shows_the_deadlock(debugger: &str) {
-    let Some(tree) = with_program(debugger, "-g") else {
-        return;
-    };
+    let tree = with_program(debugger, "-g");
     let ran = run(&tree, &["-t1", "mjsunit/hang"]);
     // `ps` does not list threads in the same way on all systems.
     let process = if cfg!(feature = "portable") {
@@ -96,9 +90,7 @@ fn shows_the_deadlock(debugger: &str) {
 }
 
 fn shows_the_null_pointer(debugger: &str) {
-    let Some(tree) = with_program(debugger, "-g") else {
-        return;
-    };
+    let tree = with_program(debugger, "-g");
     let reason =
         "CRASH: program.c:12: ended by signal 11 (SIGSEGV) in guilty_store, called by main";
     says(
@@ -112,27 +104,29 @@ fn shows_the_null_pointer(debugger: &str) {
 }
 
 #[test]
+#[ignore = "needs gdb"]
 fn gdb_shows_a_deadlock_in_a_child_and_a_null_pointer() {
     shows_the_deadlock("gdb");
     shows_the_null_pointer("gdb");
 }
 
 #[test]
+#[ignore = "needs lldb"]
 fn lldb_shows_them_too() {
     shows_the_deadlock("lldb");
     shows_the_null_pointer("lldb");
 }
 
 #[test]
+#[ignore = "needs eu-stack"]
 fn eu_stack_shows_the_deadlock() {
     shows_the_deadlock("eu-stack");
 }
 
 #[test]
+#[ignore = "needs gdb, confinement"]
 fn in_the_sandbox_the_debugger_is_confined_too() {
-    let Some(tree) = with_program("gdb", "-g") else {
-        return;
-    };
+    let tree = with_program("gdb", "-g");
     let outside = tempfile::tempdir().unwrap();
     let escaped = outside.path().join("escaped");
     tree.test(
@@ -140,18 +134,14 @@ fn in_the_sandbox_the_debugger_is_confined_too() {
         &format!("echo >{}; exec ./program crash", escaped.display()),
     );
     let ran = tree.run(&["--no-variants", "--stacks=1", "--sandbox", "mjsunit/crash"]);
-    if ran.stderr().contains("cannot use --sandbox") {
-        return skipped("a sandbox");
-    }
     says(&ran, 1, &["in guilty_store, called by main"]);
     assert!(!escaped.exists());
 }
 
 #[test]
+#[ignore = "needs gdb"]
 fn a_stripped_program_has_frames_without_names() {
-    let Some(tree) = with_program("gdb", "-s") else {
-        return;
-    };
+    let tree = with_program("gdb", "-s");
     says(
         &run(&tree, &["mjsunit/crash"]),
         1,
@@ -160,10 +150,9 @@ fn a_stripped_program_has_frames_without_names() {
 }
 
 #[test]
+#[ignore = "needs gdb"]
 fn a_crash_that_does_not_come_back_stays_a_crash_and_no_script_is_loaded() {
-    let Some(tree) = with_program("gdb", "-g") else {
-        return;
-    };
+    let tree = with_program("gdb", "-g");
     tree.test("crash", "[ -e once ] || { : >once; exec ./program crash; }");
     for script in [".gdbinit", "program-gdb.gdb", "no-config/gdb/gdbinit"] {
         tree.file(script, "shell : >loaded\n");

@@ -6,7 +6,6 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use flotilla_messages::for_tests::skipped;
 use insta::assert_snapshot;
 use support::test262::{LEFT_OUT, checkout, verdicts};
 use support::{Fixture, Ran, json, runner_path, until};
@@ -121,11 +120,9 @@ fn every_kind_of_test_has_its_verdict_on_the_built_in_shell() {
 }
 
 #[test]
+#[ignore = "needs node"]
 fn node_runs_scripts_and_modules_as_the_built_in_shell_does() {
-    let Ok(node) = which::which("node") else {
-        skipped("node");
-        return;
-    };
+    let node = which::which("node").unwrap();
     let tree = checkout();
     let tests = [
         "language/module",
@@ -166,6 +163,20 @@ file = "%{strict}%{harness}%{test}"
 /// An error of the harness, or one in another phase, used to satisfy any test that waits for an error of its type.
 #[test]
 fn negative_tests_pass_by_their_own_error_in_its_phase_alone() {
+    check_negative_tests(&["--shell", "builtin"]);
+    let hosts = Fixture::empty();
+    hosts.file("one.toml", ONE_PROGRAM);
+    let host = hosts.path("one.toml");
+    check_negative_tests(&["--shell", runner_path(), "--host", host.to_str().unwrap()]);
+}
+
+#[test]
+#[ignore = "needs node"]
+fn negative_tests_pass_by_their_own_error_in_its_phase_alone_on_node() {
+    check_negative_tests(&["--shell", "node"]);
+}
+
+fn check_negative_tests(shell: &[&str]) {
     let tree = checkout();
     tree.file("harness/unparsable.js", "var = ;");
     tree.file(
@@ -209,43 +220,30 @@ fn negative_tests_pass_by_their_own_error_in_its_phase_alone() {
             format!("/*---\n{matter}\n---*/\n{code}\n"),
         );
     }
-    tree.file("one.toml", ONE_PROGRAM);
-    let one = tree.path("one.toml");
-    let mut shells = vec![
-        vec!["--shell", "builtin"],
-        vec!["--shell", runner_path(), "--host", one.to_str().unwrap()],
-    ];
-    let node = which::which("node").ok();
-    match &node {
-        Some(node) => shells.push(vec!["--shell", node.to_str().unwrap()]),
-        None => skipped("node"),
-    }
-    for shell in shells {
-        let (ran, found) = outcomes(
-            &tree,
-            &[&shell[..], &["wrong", "language/parse", "language/runtime"]].concat(),
-        );
-        assert_eq!(found.len(), 2 * (5 + 2), "{shell:?}: {}", ran.all());
-        for (half, passed) in found {
-            assert_eq!(
-                passed,
-                half.starts_with("test262/language/"),
-                "{half} with {shell:?}: {}",
-                ran.all()
-            );
-        }
-        assert!(
-            ran.stdout()
-                .contains("the harness did not load: uncaught Test262Error: of the include"),
-            "{}",
-            ran.all()
-        );
-        assert!(
-            !ran.stdout().contains("Test262:HarnessLoaded"),
-            "{}",
+    let (ran, found) = outcomes(
+        &tree,
+        &[shell, &["wrong", "language/parse", "language/runtime"]].concat(),
+    );
+    assert_eq!(found.len(), 2 * (5 + 2), "{shell:?}: {}", ran.all());
+    for (half, passed) in found {
+        assert_eq!(
+            passed,
+            half.starts_with("test262/language/"),
+            "{half} with {shell:?}: {}",
             ran.all()
         );
     }
+    assert!(
+        ran.stdout()
+            .contains("the harness did not load: uncaught Test262Error: of the include"),
+        "{}",
+        ran.all()
+    );
+    assert!(
+        !ran.stdout().contains("Test262:HarnessLoaded"),
+        "{}",
+        ran.all()
+    );
 }
 
 #[test]
@@ -344,29 +342,34 @@ fn the_trial_has_the_extra_flags_but_not_the_limit_on_output() {
 
 #[test]
 fn a_module_that_never_finishes_fails() {
+    check_unfinished_module("builtin");
+}
+
+#[test]
+#[ignore = "needs node"]
+fn a_module_that_never_finishes_fails_on_node() {
+    check_unfinished_module("node");
+}
+
+fn check_unfinished_module(shell: &str) {
     let tree = checkout();
     tree.file(
         "test/x/waits.js",
         "/*---\nflags: [module]\n---*/\nawait new Promise(() => {}); throw 1;",
     );
     tree.file("test/x/ends.js", "/*---\nflags: [module]\n---*/\nawait 1;");
-    let node = which::which("node")
-        .map(|_| "node")
-        .inspect_err(|_| skipped("node"));
-    for shell in ["builtin"].into_iter().chain(node) {
-        let (ran, found) = outcomes(&tree, &["--shell", shell, "x"]);
-        assert_eq!(
-            found.into_values().collect::<Vec<_>>(),
-            [true, false],
-            "{}",
-            ran.all()
-        );
-        assert!(
-            ran.stdout().contains("the module never finished"),
-            "{}",
-            ran.all()
-        );
-    }
+    let (ran, found) = outcomes(&tree, &["--shell", shell, "x"]);
+    assert_eq!(
+        found.into_values().collect::<Vec<_>>(),
+        [true, false],
+        "{}",
+        ran.all()
+    );
+    assert!(
+        ran.stdout().contains("the module never finished"),
+        "{}",
+        ran.all()
+    );
 }
 
 #[test]
@@ -721,6 +724,16 @@ fn a_host_file_is_all_that_another_shell_takes() {
 /// The command in the report of a failure runs one half on the engine itself. It used to run both on `runner`.
 #[test]
 fn the_command_of_a_failure_runs_its_half_alone() {
+    check_command_of_failure("builtin");
+}
+
+#[test]
+#[ignore = "needs node"]
+fn the_command_of_a_failure_runs_its_half_alone_on_node() {
+    check_command_of_failure("node");
+}
+
+fn check_command_of_failure(shell: &str) {
     let tree = checkout();
     let source = fs::read_to_string(tree.path("test/built-ins/Array/fail.js")).unwrap();
     let line = 1 + source
@@ -731,51 +744,44 @@ fn the_command_of_a_failure_runs_its_half_alone() {
         "{}:{line}",
         tree.root().join("test/built-ins/Array/fail.js").display()
     );
-    let mut shells = vec!["builtin".to_owned()];
-    match which::which("node") {
-        Ok(node) => shells.push(node.to_str().unwrap().into()),
-        Err(_) => skipped("node"),
+    let report = tree.path("r.json");
+    let args = [
+        "--no-history",
+        "--shell",
+        shell,
+        "--json-test-results",
+        report.to_str().unwrap(),
+        "built-ins/Array/fail",
+    ];
+    let ran = tree.run(&args);
+    let out = ran.stdout();
+    let commands: Vec<&str> = out
+        .lines()
+        .filter_map(|line| line.strip_prefix("Command: "))
+        .collect();
+    assert_eq!(commands.len(), 2, "{}", ran.all());
+    assert_eq!(out.matches(&place).count(), 2, "{place}: {}", ran.all());
+    for command in commands {
+        assert!(!command.contains("--root"), "{command}");
+        let direct = Ran(Command::new("/bin/sh")
+            .args(["-c", command])
+            .output()
+            .unwrap());
+        assert_eq!(direct.code(), Some(1), "{}", direct.all());
+        let error = "Test262:Uncaught:runtime:Test262Error: 1 is not 2";
+        assert!(direct.all().contains(error), "{}", direct.all());
     }
-    for shell in shells {
-        let report = tree.path("r.json");
-        let args = [
-            "--no-history",
-            "--shell",
-            &shell,
-            "--json-test-results",
-            report.to_str().unwrap(),
-            "built-ins/Array/fail",
-        ];
-        let ran = tree.run(&args);
-        let out = ran.stdout();
-        let commands: Vec<&str> = out
-            .lines()
-            .filter_map(|line| line.strip_prefix("Command: "))
-            .collect();
-        assert_eq!(commands.len(), 2, "{}", ran.all());
-        assert_eq!(out.matches(&place).count(), 2, "{place}: {}", ran.all());
-        for command in commands {
-            assert!(!command.contains("--root"), "{command}");
-            let direct = Ran(Command::new("/bin/sh")
-                .args(["-c", command])
-                .output()
-                .unwrap());
-            assert_eq!(direct.code(), Some(1), "{}", direct.all());
-            let error = "Test262:Uncaught:runtime:Test262Error: 1 is not 2";
-            assert!(direct.all().contains(error), "{}", direct.all());
-        }
-        // The file with the results may be read on another machine, so its commands need no file of this run.
-        let again = json(&report)["results"][1]["command"]
-            .as_str()
-            .unwrap()
-            .to_owned();
-        let again = Ran(tree.shell(&again));
-        assert!(
-            again.stdout().contains("1 test: 1 failed ("),
-            "{}",
-            again.all()
-        );
-    }
+    // The file with the results may be read on another machine, so its commands need no file of this run.
+    let again = json(&report)["results"][1]["command"]
+        .as_str()
+        .unwrap()
+        .to_owned();
+    let again = Ran(tree.shell(&again));
+    assert!(
+        again.stdout().contains("1 test: 1 failed ("),
+        "{}",
+        again.all()
+    );
 }
 
 #[test]

@@ -5,7 +5,6 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::process::Command;
 
-use flotilla_messages::for_tests::skipped;
 use proptest::prelude::*;
 use support::{Fixture, Ran, runner_path, says};
 
@@ -35,22 +34,14 @@ fn scripts(more_toml: &str, tests: &[(&str, &str)]) -> Fixture {
     tree
 }
 
-/// Runs a shell script in a mount namespace of its own; `None` if that needs root. `$RUNNER` runs the tree.
-fn with_mounts(tree: &Fixture, script: &str) -> Option<Ran> {
-    if !Command::new("unshare")
-        .args(["--mount", "true"])
-        .output()
-        .is_ok_and(|it| it.status.success())
-    {
-        skipped("root, for mounts");
-        return None;
-    }
+/// Runs a shell script in a mount namespace of its own. `$RUNNER` runs the tree.
+fn with_mounts(tree: &Fixture, script: &str) -> Ran {
     let mut command = tree.in_environment("unshare");
     command
         .args(["--mount", "sh", "-ec", script])
         .current_dir(tree.root())
         .env("RUNNER", runner_path());
-    Some(Ran(command.env_remove("GITHUB_ACTIONS").output().unwrap()))
+    Ran(command.env_remove("GITHUB_ACTIONS").output().unwrap())
 }
 
 #[test]
@@ -246,21 +237,18 @@ fn a_failure_that_only_a_peer_has_is_in_every_report() {
 }
 
 #[test]
+#[ignore = "needs root, namespaces"]
 fn a_worker_that_cannot_start_programs_fails_no_test() {
     let script = r#"mkdir store; mount -t tmpfs -o noexec store store
         $RUNNER --no-config --local-jobs=0 --infra-wait=1 --launch "$RUNNER worker --store=$PWD/store/s""#;
-    let Some(ran) = with_mounts(&scripts("", &[("a", "")]), script) else {
-        return;
-    };
+    let ran = with_mounts(&scripts("", &[("a", "")]), script);
     says(&ran, 5, &["mounted noexec"]);
 }
 
 /// Nothing but its content tells the second file from the first: tmpfs does not notice writes through `mmap`.
 #[test]
+#[ignore = "needs root, namespaces, python3"]
 fn a_large_file_on_a_file_system_without_reliable_times_is_read_in_each_run() {
-    if which::which("python3").is_err() {
-        return skipped("python3");
-    }
     let tree = scripts("", &[("a", "head -c1 data/large | grep -q 0")]);
     let script = r#"mkdir data; mount -t tmpfs data data; yes 0 | head -c 2000000 >data/large
         until [ $(($(date +%s) - $(stat -c %Z data/large))) -gt 3 ]; do sleep 0.1; done
@@ -268,9 +256,7 @@ fn a_large_file_on_a_file_system_without_reliable_times_is_read_in_each_run() {
         run
         python3 -c 'import mmap; f = open("data/large", "r+b"); m = mmap.mmap(f.fileno(), 0); m[0] += 1'
         run"#;
-    let Some(ran) = with_mounts(&tree, script) else {
-        return;
-    };
+    let ran = with_mounts(&tree, script);
     says(&ran, 1, &["1 passed", "1 failed"]);
 }
 

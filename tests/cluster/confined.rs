@@ -1,33 +1,13 @@
-//! What the tests of a trusted peer cannot do, in the pool that really runs them. If the kernel's Landlock is missing
-//! or too old, these tests report that they are skipped.
+//! What the tests of a trusted peer cannot do, in the pool that really runs them.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use flotilla_daemon::work::confinement;
-use flotilla_messages::for_tests::skipped;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding, WorkMessage};
-use flotilla_messages::{Arg, Extent, Judge, Outcome, TemplateRules};
+use flotilla_messages::{Arg, Judge, Outcome, TemplateRules};
 
 use crate::harness::Cluster;
 use support::client::{Client, Files, lease};
-
-/// Returns true if tests can be confined to this extent on this machine; reports a skipped test otherwise.
-async fn is_confined(needs: Extent) -> bool {
-    let peer = Cluster::new(1).peers.remove(0);
-    let best = confinement(
-        peer.home().path(),
-        &peer.settings.work_settings,
-        flotilla_sandbox::confine::guest_user(),
-    )
-    .await
-    .unwrap();
-    let enough = best.confinement.extent >= needs;
-    if !enough {
-        skipped(&format!("{needs} confinement"));
-    }
-    enough
-}
 
 /// Starts a peer that works for two others.
 async fn three() -> Cluster {
@@ -103,11 +83,9 @@ fn shown(path: &Path) -> std::path::Display<'_> {
 }
 
 #[actix_rt::test]
+#[ignore = "needs confinement"]
 async fn a_test_reads_neither_the_identity_nor_another_clients_workspace_and_writes_to_its_own_alone()
  {
-    if !is_confined(Extent::Partial).await {
-        return;
-    }
     let cluster = three().await;
     // Another client's workspace, with a file in it.
     let mut other = connect(&cluster, 2).await;
@@ -157,10 +135,8 @@ async fn a_test_reads_neither_the_identity_nor_another_clients_workspace_and_wri
 }
 
 #[actix_rt::test]
+#[ignore = "needs confinement"]
 async fn an_expected_file_is_not_read_through_a_link_that_a_test_left() {
-    if !is_confined(Extent::Partial).await {
-        return;
-    }
     let cluster = three().await;
     let key = cluster.peers[0].home().path().join("data/identity.key");
     let link = format!("ln -s {} test/link.out", key.display());
@@ -192,10 +168,8 @@ async fn an_expected_file_is_not_read_through_a_link_that_a_test_left() {
 }
 
 #[actix_rt::test]
+#[ignore = "needs confinement"]
 async fn a_test_cannot_signal_the_daemon() {
-    if !is_confined(Extent::Full).await {
-        return;
-    }
     let cluster = three().await;
     let own = std::process::id();
     let script = format!("cannot kill -0 {own}; cannot kill -USR1 {own}; sleep 60 & can kill $!");
@@ -204,14 +178,9 @@ async fn a_test_cannot_signal_the_daemon() {
 }
 
 #[actix_rt::test]
+#[ignore = "needs confinement"]
 async fn a_test_cannot_reach_the_local_port() {
-    if !is_confined(Extent::Full).await {
-        return;
-    }
     // bash is the only shell that can open TCP connections.
-    if !Path::new("/bin/bash").exists() {
-        return skipped("bash");
-    }
     let cluster = three().await;
     let port = cluster.daemon(0).addresses().local.unwrap().port();
     assert!(

@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use flotilla_messages::Outcome;
-use flotilla_messages::for_tests::skipped;
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::port::work::{RemoteEnding, WorkMessage};
 
@@ -249,16 +248,16 @@ impl Drop for Mounted {
 }
 
 #[actix_rt::test]
+#[ignore = "needs root, namespaces"]
 async fn a_workspace_of_another_client_makes_room_on_a_full_disk() {
     let used = Used::new().await;
     let work = Mounted(used.path("work"));
     let mount = Command::new("mount")
         .args(["-t", "tmpfs", "-o", "size=4m", "tmpfs"])
         .arg(&work.0)
-        .output();
-    if !mount.is_ok_and(|output| output.status.success()) {
-        return skipped("root, to mount a small disk");
-    }
+        .output()
+        .unwrap();
+    assert!(mount.status.success(), "{mount:?}");
     let other = work.0.join(used.cluster.peers[0].fingerprint.to_string());
     // Too little room for the inputs, then none at all.
     for size in [7 << 19, 4 << 20] {

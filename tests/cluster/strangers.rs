@@ -6,7 +6,6 @@ use std::process::{Command, Stdio};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use ed25519_dalek::SigningKey;
-use flotilla_messages::for_tests::skipped;
 use flotilla_messages::port::status::StatusMessage;
 use flotilla_messages::statement::{LIFETIME, Statement};
 use flotilla_messages::{DatagramKind, Fingerprint, Presence};
@@ -267,23 +266,19 @@ async fn throw(port: SocketAddr, bytes: &[u8]) {
         .expect("closed in time");
 }
 
-/// Tries ordinary TLS with `openssl`. Returns false if that program is missing.
-async fn openssl(port: SocketAddr) -> bool {
+/// Tries ordinary TLS with `openssl`.
+async fn openssl(port: SocketAddr) {
     let mut command = Command::new("openssl");
     command
         .args(["s_client", "-tls1_3", "-connect", &port.to_string()])
         .stdin(Stdio::null());
-    let Ok(output) = tokio::task::spawn_blocking(move || command.output())
-        .await
-        .unwrap()
-    else {
-        return false;
-    };
+    let running = tokio::task::spawn_blocking(move || command.output());
+    let output = running.await.unwrap().unwrap();
     assert!(!output.status.success(), "openssl got a connection");
-    true
 }
 
 #[actix_rt::test]
+#[ignore = "needs openssl"]
 async fn every_port_refuses_and_records_other_protocols_and_keeps_serving() {
     let cluster = Cluster::start(2).await;
     cluster.befriend(0, 1).await;
@@ -297,7 +292,6 @@ async fn every_port_refuses_and_records_other_protocols_and_keeps_serving() {
     let before = files();
     let at = cluster.daemon(0).addresses();
     let ports = [at.local.unwrap(), at.work, at.status];
-    let mut with_openssl = true;
     for port in ports {
         throw(port, b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n").await;
         // A frame that claims 4 GiB, without TLS around it.
@@ -308,10 +302,7 @@ async fn every_port_refuses_and_records_other_protocols_and_keeps_serving() {
             &[&b"\x16\x03\x01\x40\x00"[..], &[0xa5; 16 << 10]].concat(),
         )
         .await;
-        with_openssl &= openssl(port).await;
-    }
-    if !with_openssl {
-        skipped("openssl, to try ordinary TLS");
+        openssl(port).await;
     }
     let mut silent = Vec::new();
     for port in ports {

@@ -1,5 +1,5 @@
-//! Machines on a network find and trust each other, also without IPv4. Needs root and iproute2; otherwise the tests
-//! report that they are skipped. With `--nocapture` they print how long each step takes.
+//! Machines on a network find and trust each other, also without IPv4. Needs root and iproute2.
+//! With `--nocapture` the tests print how long each step takes.
 
 use std::fs::File;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -26,10 +26,9 @@ use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, timeout_at};
 
 #[test]
+#[ignore = "needs root, namespaces"]
 fn three_machines_on_a_network_trust_over_a_chain_until_it_is_withdrawn() {
-    let Some(bridge) = Bridge::build(&["a", "b", "c"]) else {
-        return;
-    };
+    let bridge = Bridge::build(&["a", "b", "c"]);
     let [a, b, c] = ["a", "b", "c"].map(|name| Host::new(&bridge, name));
     for host in [&a, &b, &c] {
         host.start();
@@ -129,11 +128,10 @@ fn runs_there(host: &Host, tree: &Fixture, options: &[&str], place: &str) {
 
 /// Regression: the peer was known by its link-local address without the interface, and no test ever ran there.
 #[test]
+#[ignore = "needs root, namespaces"]
 fn tests_run_on_a_peer_without_ipv4() {
     for global in [false, true] {
-        let Some(bridge) = Bridge::build(&["a", "b"]) else {
-            return;
-        };
+        let bridge = Bridge::build(&["a", "b"]);
         only_ipv6(&bridge, global);
         let [a, b] = ["a", "b"].map(|name| Host::new(&bridge, name));
         a.approve(&b);
@@ -238,10 +236,9 @@ fn host(namespace: String, n: u8, all_are_seen: Arc<Barrier>) -> JoinHandle<Cens
 }
 
 #[test]
+#[ignore = "needs root, namespaces"]
 fn three_hosts_on_a_bridge_without_a_default_route_find_each_other() {
-    let Some(bridge) = Bridge::build(&["1", "2", "3"]) else {
-        return;
-    };
+    let bridge = Bridge::build(&["1", "2", "3"]);
     let all_are_seen = Arc::new(Barrier::new(HOSTS.into()));
     let hosts: Vec<_> = (1..=HOSTS)
         .map(|n| host(bridge.host(&n.to_string()), n, all_are_seen.clone()))

@@ -1,10 +1,9 @@
 //! The first hour with several machines, as README and docs/tutorials/cluster.md describe it: two commands on each machine, and one
-//! confirmation for each pair. Needs root and iproute2; otherwise the tests report that they are skipped.
+//! confirmation for each pair. Needs root and iproute2.
 
 use std::process::{Child, Command};
 use std::time::Duration;
 
-use flotilla_messages::for_tests::skipped;
 use support::bridge::{Bridge, Host, inside, ip, usable};
 use support::machine::{Machine, failed, until};
 use support::terminal::Terminal;
@@ -95,10 +94,9 @@ fn new_machines(bridge: &Bridge) -> Vec<Host> {
 }
 
 #[test]
+#[ignore = "needs root, namespaces"]
 fn three_new_machines_need_two_commands_each_and_one_confirmation_a_pair() {
-    let Some(bridge) = Bridge::build(&["a", "b", "c"]) else {
-        return;
-    };
+    let bridge = Bridge::build(&["a", "b", "c"]);
     let hosts = new_machines(&bridge);
     for host in &hosts {
         // Without root, this is `peerd start`.
@@ -163,10 +161,9 @@ fn three_new_machines_need_two_commands_each_and_one_confirmation_a_pair() {
 }
 
 #[test]
+#[ignore = "needs root, namespaces"]
 fn a_person_who_sees_another_code_says_no_and_nothing_is_approved() {
-    let Some(bridge) = Bridge::build(&["a", "b"]) else {
-        return;
-    };
+    let bridge = Bridge::build(&["a", "b"]);
     let hosts = new_machines(&bridge);
     for host in &hosts {
         host.start_new();
@@ -209,10 +206,9 @@ fn a_person_who_sees_another_code_says_no_and_nothing_is_approved() {
 /// Regression: the name that `peerd status` shows was no argument of `revoke`; the third machine was lost without a word
 /// about how to keep it; and the revoked one went on as if it were paired.
 #[test]
+#[ignore = "needs root, namespaces"]
 fn revoking_a_machine_by_name_tells_both_sides_what_has_changed() {
-    let Some(bridge) = Bridge::build(&["alpha", "beta", "gamma"]) else {
-        return;
-    };
+    let bridge = Bridge::build(&["alpha", "beta", "gamma"]);
     let hosts = new_machines(&bridge);
     hosts.iter().for_each(Host::start_new);
     let [alpha, beta, gamma] = &hosts[..] else {
@@ -279,11 +275,10 @@ fn without_a_terminal_pairing_suggests_approving() {
 
 /// Two networks with a router between them, which neither multicast nor broadcast crosses.
 #[test]
+#[ignore = "needs root, namespaces"]
 fn machines_that_discovery_does_not_reach_are_paired_by_address_and_find_each_other_after_a_restart()
  {
-    let Some(bridge) = Bridge::build(&["a", "b"]) else {
-        return;
-    };
+    let bridge = Bridge::build(&["a", "b"]);
     let hub = bridge.hub();
     for (number, name) in [(1, "a"), (2, "b")] {
         let host = bridge.host(name);
@@ -304,9 +299,7 @@ fn machines_that_discovery_does_not_reach_are_paired_by_address_and_find_each_ot
     }
     let mut forward = Command::new("sh");
     forward.args(["-c", "echo 1 > /proc/sys/net/ipv4/ip_forward"]);
-    if !inside(&hub, &forward).status().unwrap().success() {
-        return skipped("a writable /proc/sys, for a router");
-    }
+    assert!(inside(&hub, &forward).status().unwrap().success());
     let hosts = new_machines(&bridge);
     for host in &hosts {
         host.start_new();
@@ -324,10 +317,9 @@ fn machines_that_discovery_does_not_reach_are_paired_by_address_and_find_each_ot
 }
 
 #[test]
+#[ignore = "needs root, namespaces"]
 fn a_blocked_port_is_named() {
-    let Some(bridge) = Bridge::build(&["a", "b"]) else {
-        return;
-    };
+    let bridge = Bridge::build(&["a", "b"]);
     let hosts = new_machines(&bridge);
     let [a, b] = &hosts[..] else { unreachable!() };
     a.start_new();

@@ -1,7 +1,5 @@
 //! Commands around runs: `init`, `--baseline`, `--watch` and `bisect`.
 
-use flotilla_messages::for_tests::skipped;
-
 use crate::tree::{Ran, Tree, has};
 
 #[test]
@@ -44,9 +42,6 @@ fn git(tree: &Tree, args: &[&str]) {
 
 #[test]
 fn bisect_finds_the_commit_that_broke_a_test() {
-    if which::which("git").is_err() {
-        return skipped("git");
-    }
     let tree = Tree::v8(&[("a", "require needed")]);
     tree.file(".gitignore", "/out\n");
     tree.file("needed", "");

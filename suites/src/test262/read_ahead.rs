@@ -287,14 +287,15 @@ mod tests {
             facts(&fresh, Some("\tstale"), &["$262.agent"]).unwrap(),
             line
         );
+    }
 
-        let old = Path::new("/etc/passwd");
+    #[test]
+    #[ignore = "needs reliable-times"]
+    fn the_line_of_a_settled_file_counts_while_its_stamp_is_the_same() {
+        // A test cannot make an old file, because the kernel alone sets the time of a change.
+        let old = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml"));
         let line = facts(old, None, &[]).unwrap();
-        if line.starts_with('\t') {
-            return flotilla_messages::for_tests::skipped(
-                "/etc on a file system with reliable times",
-            );
-        }
+        assert!(!line.starts_with('\t'), "the line has no stamp");
         let marked = format!("{line}kept");
         assert_eq!(facts(old, Some(&marked), &[]).unwrap(), marked);
         assert_eq!(

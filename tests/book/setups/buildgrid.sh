@@ -1,7 +1,6 @@
 # The real BuildGrid with two workers, at localhost:50051/main in a network namespace of its own.
 # shellcheck shell=bash
 [ -n "${FLOTILLA_BUILDGRID:-}" ] || lacks 'BuildGrid (FLOTILLA_BUILDGRID)'
-needs ip nsenter unshare
 unshare --map-root-user --net ip link set lo up || lacks 'user namespaces with a network'
 
 site=$REPOSITORY/tests/machines/elsewhere

@@ -1,7 +1,6 @@
 # Plays GitLab for the page's .gitlab-ci.yml. Only its scripts run; `cp` does the work of artifacts and caches.
 # shellcheck shell=bash
 setup ci
-needs curl
 pack linux
 export FLOTILLA_URL=file://$SCRATCH/linux.tar.gz CI_PROJECT_DIR=~/work
 FLOTILLA_SHA256=$(sha256sum "$SCRATCH/linux.tar.gz" | cut -d' ' -f1)

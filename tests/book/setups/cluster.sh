@@ -2,7 +2,6 @@
 # comes into being when it is first named. They are namespaces inside a user namespace, so no root is needed.
 # anna's home is that of the page, with the files that other setups have put there.
 # shellcheck shell=bash
-needs hostname ip mount nsenter script unshare
 unshare --map-root-user --net --pid --fork --mount-proc \
   sh -c 'ip link add switch type bridge && ip link add type veth && unshare --user true' ||
   lacks 'user namespaces with a network'

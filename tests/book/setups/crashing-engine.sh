@@ -1,6 +1,5 @@
 # A tree in ~/engine, which becomes the current directory. Its made-up engine crashes in one test and hangs in another.
 # shellcheck shell=bash
-needs cc gdb
 mkdir -p ~/engine/{out,test/parser}
 cd ~/engine || return
 cat >engine.c <<'END'

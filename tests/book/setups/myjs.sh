@@ -1,7 +1,6 @@
 # The git repository of a made-up engine in ~/myjs, which becomes the current directory. The engine is the built-in shell
 # with one more function. The fourth of its seven commits breaks lib/negative; lib/strings has always failed.
 # shellcheck shell=bash
-needs git
 mkdir -p ~/myjs/{src,test/lib}
 cd ~/myjs || return
 git init --quiet

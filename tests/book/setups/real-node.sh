@@ -1,6 +1,5 @@
 # A copy of parallel, sequential and what they need from the real Node.js 18 in ~/node, which becomes the current directory.
 # shellcheck shell=bash
-needs python3
 tree=${FLOTILLA_NODE_TREE:-}
 [ -x "$tree/out/Release/node" ] || lacks "Node.js 18 with out/Release/node (FLOTILLA_NODE_TREE)"
 mkdir -p ~/node/{out/Release,src,test,tools}

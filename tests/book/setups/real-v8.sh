@@ -1,6 +1,5 @@
 # A copy of mjsunit and the tools of the real V8 13.8 in ~/v8, which becomes the current directory. Its d8 is a stand-in.
 # shellcheck shell=bash
-needs cc node python3
 # The last of the trees is the newest.
 tree=${FLOTILLA_V8_TREES:-}
 tree=${tree##* }

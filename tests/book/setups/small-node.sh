@@ -1,7 +1,6 @@
 # A made-up checkout of Node.js in ~/node, which becomes the current directory. Its build is the node of PATH, and its
 # tests are empty, so they pass.
 # shellcheck shell=bash
-needs node
 mkdir -p ~/node/{deps/uv,out/Release,src,test/{parallel,sequential,testpy}}
 cd ~/node || return
 ln -s "$(node -p process.execPath)" out/Release/node

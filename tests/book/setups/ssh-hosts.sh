@@ -1,7 +1,6 @@
 # Three hosts for the real ssh. Each login starts the real sshd on this machine, through a pipe, with a home of the host's own.
 # "server" and "board" work, and the host key of "newbox" is unknown.
 # shellcheck shell=bash
-needs ssh ssh-keygen /usr/sbin/sshd
 site=$SCRATCH/ssh
 mkdir "$site" "$site"/{server,board,newbox}
 # The sshd of root does not start without this empty directory.

@@ -50,11 +50,9 @@ fn shows(browser: &mut Browser, selector: &str, text: &str) {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "drives Chromium: .ci/full browser"]
 fn the_page_follows_a_peer_that_joins_and_a_run_that_starts() {
-    let Some(mut browser) = Browser::start() else {
-        return;
-    };
+    let mut browser = Browser::start();
     let lan = Lan::new();
     let own = Machine::with_page("alpha");
     let peer = Machine::with_page("beta");
@@ -115,11 +113,9 @@ fn the_page_follows_a_peer_that_joins_and_a_run_that_starts() {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "drives Chromium: .ci/full browser"]
 fn the_page_is_readable_without_javascript() {
-    let Some(mut browser) = Browser::start() else {
-        return;
-    };
+    let mut browser = Browser::start();
     let own = Machine::with_page("alpha");
     own.start(&[]);
     browser.javascript(false);
@@ -129,11 +125,9 @@ fn the_page_is_readable_without_javascript() {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "drives Chromium: .ci/full browser"]
 fn the_cookie_goes_to_no_other_port() {
-    let Some(mut browser) = Browser::start() else {
-        return;
-    };
+    let mut browser = Browser::start();
     let own = Machine::with_page("alpha");
     own.start(&[]);
     log_in(&mut browser, &own);
@@ -152,13 +146,11 @@ fn the_cookie_goes_to_no_other_port() {
 
 /// Regression: the page inserted the HTML of whoever took the port, which could lead it to a service worker.
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "drives Chromium: .ci/full browser"]
 fn an_open_tab_ignores_whoever_takes_the_port() {
     const FORGED: &str = "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n\r\n\
                           data: <p id=clock>forged</p>\n\ndata: <p id=clock>forged</p>\n\n";
-    let Some(mut browser) = Browser::start() else {
-        return;
-    };
+    let mut browser = Browser::start();
     for paused in [false, true] {
         let own = Machine::with_page("alpha");
         own.start(&[]);

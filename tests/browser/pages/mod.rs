@@ -14,11 +14,9 @@ const PAGE: &str = r#"<!doctype html>
 <script>document.querySelector("p").textContent = "with scripts"; console.error("logged")</script>"#;
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "drives Chromium: .ci/full browser"]
 fn the_harness_sees_errors_requests_and_input() {
-    let Some(mut browser) = Browser::start() else {
-        return;
-    };
+    let mut browser = Browser::start();
     let dir = tempfile::tempdir().unwrap();
     let page = dir.path().join("page.html");
     std::fs::write(&page, PAGE).unwrap();

@@ -5,7 +5,6 @@ use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::{fs, thread};
 
-use flotilla_messages::for_tests::skipped;
 use serde_json::{Value, json};
 
 use crate::browser::Browser;
@@ -67,14 +66,10 @@ fn query(browser: &mut Browser, sql: &str) -> Value {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "drives Chromium: .ci/full browser"]
 fn trace_processor_reads_machines_as_processes_and_slots_as_threads() {
-    let Some(root) = std::env::var_os("FLOTILLA_PERFETTO_UI").map(PathBuf::from) else {
-        return skipped("a build of Perfetto's page in FLOTILLA_PERFETTO_UI");
-    };
-    let Some(mut browser) = Browser::start() else {
-        return;
-    };
+    let root = PathBuf::from(std::env::var_os("FLOTILLA_PERFETTO_UI").unwrap());
+    let mut browser = Browser::start();
     browser
         .tools
         .call("Network.setBlockedURLs", json!({"urls": ["https://*"]}));

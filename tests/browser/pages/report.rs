@@ -62,11 +62,9 @@ fn look_at_all_views(browser: &mut Browser, name: &str) {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "drives Chromium: .ci/full browser"]
 fn failures_are_grouped_by_cause_with_their_source_stacks_and_age() {
-    let Some(mut browser) = Browser::start() else {
-        return;
-    };
+    let mut browser = Browser::start();
     let tree = Fixture::with(&[("sum", "true"), ("hangs", "true")]);
     for name in ["Temporal/add", "Temporal/until", "Temporal/with"] {
         tree.test(
@@ -124,11 +122,9 @@ fn failures_are_grouped_by_cause_with_their_source_stacks_and_age() {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "drives Chromium: .ci/full browser"]
 fn failures_flaky_tests_and_changes_are_shown_and_reached_by_keys() {
-    let Some(mut browser) = Browser::start() else {
-        return;
-    };
+    let mut browser = Browser::start();
     let tree = Fixture::with(&[
         ("passes", "true"),
         ("breaks", "true"),
@@ -214,11 +210,9 @@ fn failures_flaky_tests_and_changes_are_shown_and_reached_by_keys() {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "drives Chromium: .ci/full browser"]
 fn test262_on_a_peer_has_scores_and_a_timeline_to_search_and_zoom() {
-    let Some(mut browser) = Browser::start() else {
-        return;
-    };
+    let mut browser = Browser::start();
     let peer = Machine::new();
     let own = Machine::new();
     let tree = test262::checkout();
@@ -275,11 +269,9 @@ fn test262_on_a_peer_has_scores_and_a_timeline_to_search_and_zoom() {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "drives Chromium: .ci/full browser"]
 fn names_and_outputs_cannot_become_markup() {
-    let Some(mut browser) = Browser::start() else {
-        return;
-    };
+    let mut browser = Browser::start();
     let markup = "</script><!--<script>alert(1)</script><img src=//elsewhere.invalid/a>&amp;";
     let script = format!(r"printf '{markup}\033[31mred\033[0m\033]0;title\007\377%0900d' 0; false");
     let tree = Fixture::with(&[("<img src=a onerror=alert(1)>\x1b[1m\u{202e}\"'", &script)]);
@@ -347,11 +339,9 @@ fn multiply(tree: &Fixture, script: &str, log: &str) {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "drives Chromium: .ci/full browser"]
 fn eighty_thousand_tests_take_15_mb_and_two_seconds_even_if_all_newly_fail() {
-    let Some(mut browser) = Browser::start() else {
-        return;
-    };
+    let mut browser = Browser::start();
     let browser = &mut browser;
     let tree = Fixture::new();
     multiply(&tree, "true", "passing");

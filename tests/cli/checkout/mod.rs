@@ -166,10 +166,9 @@ fn only_the_suites_of_selected_tests_are_read() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn a_tree_newer_than_supported_is_reported_once_and_hides_nothing() {
-    let Some(tree) = newest::with_python() else {
-        return;
-    };
+    let tree = newest::tree();
     tree.file(
         "include/v8-version.h",
         "#define V8_MAJOR_VERSION 16\n#define V8_MINOR_VERSION 1\n",

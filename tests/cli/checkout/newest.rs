@@ -2,7 +2,6 @@
 
 use std::fs;
 
-use flotilla_messages::for_tests::skipped;
 use serde_json::Value;
 
 use support::{Fixture, Ran, says};
@@ -23,15 +22,6 @@ pub fn tree() -> Fixture {
     tree
 }
 
-/// Creates the tree, or skips the test if there is no Python.
-pub fn with_python() -> Option<Fixture> {
-    if which::which("python3").is_err() {
-        skipped("python3");
-        return None;
-    }
-    Some(tree())
-}
-
 /// Adds lines to a file of the tree.
 pub fn append(tree: &Fixture, file: &str, code: &str) {
     tree.file(
@@ -48,7 +38,7 @@ pub fn replace(tree: &Fixture, file: &str, from: &str, to: &str) {
 }
 
 /// Returns a value for PATH in which `python3` is this shell script. The script gets the usual PATH.
-pub fn path_with_python(tree: &Fixture, script: &str) -> String {
+pub fn path_tree(tree: &Fixture, script: &str) -> String {
     let usual = std::env::var("PATH").unwrap();
     tree.program(
         "fake/python3",

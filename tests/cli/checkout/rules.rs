@@ -115,8 +115,9 @@ fn flags_switch_the_check_for_contradictions_off_as_the_runner_says() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn a_rule_whose_code_is_not_found_is_assumed_to_be_the_new_one_and_doubted() {
-    let Some(tree) = with_python() else { return };
+    let tree = tree();
     tree.test("plain", "// Flags: --a=1 --no-a=1");
     let plain = || {
         let test = listed(&tree, &["mjsunit/plain"]);

@@ -23,18 +23,19 @@ fn is_whole_and_doubted(ran: &Ran, why: &[&str]) {
     );
 }
 
-fn list_with_python(tree: &Fixture, script: &str, more: &[&str]) -> Ran {
+fn list_tree(tree: &Fixture, script: &str, more: &[&str]) -> Ran {
     run_with(
         tree,
         "PATH",
-        &path_with_python(tree, script),
+        &path_tree(tree, script),
         &[&["--list-format=json", "mjsunit"], more].concat(),
     )
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn a_plain_run_has_what_a_loop_adds_and_no_warning() {
-    let Some(tree) = with_python() else { return };
+    let tree = tree();
     let ran = Ran(tree
         .command(&["mjsunit"])
         .env_remove("PYTHONDONTWRITEBYTECODE")
@@ -51,8 +52,9 @@ fn a_plain_run_has_what_a_loop_adds_and_no_warning() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn any_code_may_compute_the_tables() {
-    let Some(tree) = with_python() else { return };
+    let tree = tree();
     let code = "def add(name):\n  ALL_VARIANT_FLAGS[name] = ['--%s' % name]\nadd('late')\n\
                 ALL_VARIANT_FLAGS = {k: v + ['--all'] for k, v in ALL_VARIANT_FLAGS.items()}\n\
                 INCOMPATIBLE_FLAGS_PER_VARIANT['late'] = {'--all'}\nALL_VARIANTS = sorted(ALL_VARIANT_FLAGS)";
@@ -94,7 +96,7 @@ fn any_code_may_compute_the_tables() {
 #[test]
 fn an_untrusted_tree_runs_no_python_and_is_doubted() {
     let tree = tree();
-    let ran = list_with_python(&tree, "touch ran", &["--untrusted-tree"]);
+    let ran = list_tree(&tree, "touch ran", &["--untrusted-tree"]);
     is_whole_and_doubted(
         &ran,
         &[
@@ -104,7 +106,7 @@ fn an_untrusted_tree_runs_no_python_and_is_doubted() {
             "in a loop",
         ],
     );
-    let path = path_with_python(&tree, "touch ran");
+    let path = path_tree(&tree, "touch ran");
     let run = run_with(&tree, "PATH", &path, &["--untrusted-tree", "mjsunit"]);
     says(&run, 1, &[&format!("Doubtful: {WITHOUT_PYTHON}")]);
     assert!(!tree.path("ran").exists());
@@ -131,11 +133,12 @@ fn without_python_the_literal_part_of_a_table_still_counts() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn python_2_is_named() {
-    let Some(tree) = with_python() else { return };
+    let tree = tree();
     let as_python_2 = r#"exec python3 -c "import sys; sys.version_info = (2, 7, 18); $3""#;
     is_whole_and_doubted(
-        &list_with_python(&tree, as_python_2, &[]),
+        &list_tree(&tree, as_python_2, &[]),
         &[WITHOUT_PYTHON, "python3 is Python 2.7"],
     );
 }
@@ -143,7 +146,7 @@ fn python_2_is_named() {
 #[test]
 fn python_that_hangs_is_ended_with_its_children() {
     let tree = tree();
-    let ran = list_with_python(&tree, "sleep 1000 & wait", &["--list-timeout=1"]);
+    let ran = list_tree(&tree, "sleep 1000 & wait", &["--list-timeout=1"]);
     is_whole_and_doubted(
         &ran,
         &[WITHOUT_PYTHON, "did not finish within 1 s (--list-timeout)"],
@@ -158,18 +161,16 @@ fn python_that_gives_no_proper_answer_is_not_believed() {
         ("echo hello", "without an answer"),
         ("echo 'flotilla: {}'", "cannot be read"),
     ] {
-        is_whole_and_doubted(
-            &list_with_python(&tree, script, &[]),
-            &[WITHOUT_PYTHON, why],
-        );
+        is_whole_and_doubted(&list_tree(&tree, script, &[]), &[WITHOUT_PYTHON, why]);
     }
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn noise_before_the_answer_is_named_and_ignored() {
-    let Some(tree) = with_python() else { return };
+    let tree = tree();
     append(&tree, VARIANTS, "print('{\"half\": ', end='')");
-    let ran = list_with_python(&tree, r#"echo Welcome; exec python3 "$@""#, &[]);
+    let ran = list_tree(&tree, r#"echo Welcome; exec python3 "$@""#, &[]);
     says(
         &ran,
         0,
@@ -182,8 +183,9 @@ fn noise_before_the_answer_is_named_and_ignored() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn an_exception_while_importing_is_shown_with_its_place() {
-    let Some(tree) = with_python() else { return };
+    let tree = tree();
     append(&tree, VARIANTS, "raise ValueError('not today')");
     let why = [
         WITHOUT_PYTHON,
@@ -194,6 +196,7 @@ fn an_exception_while_importing_is_shown_with_its_place() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn a_table_of_flags_that_cannot_be_had_makes_all_results_doubtful() {
     for (file, code, why) in [
         (
@@ -212,15 +215,16 @@ fn a_table_of_flags_that_cannot_be_had_makes_all_results_doubtful() {
             "DEFAULT_FLAGS has no 'standard_runner'",
         ),
     ] {
-        let Some(tree) = with_python() else { return };
+        let tree = tree();
         append(&tree, file, code);
         is_whole_and_doubted(&tree.run(&["--list-format=json", "mjsunit"]), &[file, why]);
     }
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn a_table_that_decides_which_tests_run_is_never_guessed() {
-    let Some(tree) = with_python() else { return };
+    let tree = tree();
     append(
         &tree,
         BASE_RUNNER,
@@ -240,8 +244,9 @@ fn a_table_that_decides_which_tests_run_is_never_guessed() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn python_runs_neither_for_other_commands_nor_in_older_trees() {
-    let Some(tree) = with_python() else { return };
+    let tree = tree();
     says(&tree.run(&["mjsunit"]), 0, &[]);
     // These commands work even if the tables cannot be read as text.
     replace(
@@ -250,7 +255,7 @@ fn python_runs_neither_for_other_commands_nor_in_older_trees() {
         "ALL_VARIANT_FLAGS = {",
         "ALL_VARIANT_FLAGS = dict() or {",
     );
-    let path = path_with_python(&tree, "touch ran");
+    let path = path_tree(&tree, "touch ran");
     let runner = |words: &str| {
         tree.shell(&format!(
             "cd $FIXTURE; PATH='{path}' {} {words}",

@@ -11,8 +11,9 @@ fn verify(tree: &Fixture, args: &[&str]) -> Ran {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn runners_that_agree_need_one_line_and_run_no_test() {
-    let Some(tree) = with_python() else { return };
+    let tree = tree();
     tree.test("plain", "touch ran");
     let options = [
         "--variants=stress,default",
@@ -43,8 +44,9 @@ fn runners_that_agree_need_one_line_and_run_no_test() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn differences_are_grouped_by_cause() {
-    let Some(tree) = with_python() else { return };
+    let tree = tree();
     tree.test("skipped", "");
     tree.test("below/deep", "");
     tree.status("[[ALWAYS, {'skipped': [SKIP], 'plain': [FAIL]}]]");
@@ -61,8 +63,9 @@ fn differences_are_grouped_by_cause() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn a_judge_of_another_kind_is_a_difference_and_one_that_cannot_be_made_is_named() {
-    let Some(tree) = with_python() else { return };
+    let tree = tree();
     let judge = "output_proc = types.SimpleNamespace(negative=True, _expected_filename='a.txt')";
     replace(&tree, TESTCASE, "output_proc = None", judge);
     says(
@@ -87,8 +90,9 @@ fn a_judge_of_another_kind_is_a_difference_and_one_that_cannot_be_made_is_named(
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn an_intended_difference_is_named_and_hides_no_other() {
-    let Some(tree) = with_python() else { return };
+    let tree = tree();
     replace(
         &tree,
         "out/v8_build_config.json",
@@ -119,8 +123,9 @@ fn an_intended_difference_is_named_and_hides_no_other() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn a_runner_that_cannot_be_asked_gives_exit_code_5() {
-    let Some(tree) = with_python() else { return };
+    let tree = tree();
     says(
         &verify(&tree, &["--untrusted-tree", "mjsunit"]),
         5,

@@ -1,7 +1,6 @@
 //! Which tests there are and their commands, also as `runner verify` compares them with the stand-in `test.py` of this
 //! directory.
 
-use flotilla_messages::for_tests::skipped;
 use serde_json::json;
 use support::{Fixture, Ran, says};
 
@@ -261,10 +260,8 @@ fn a_suite_toml_in_a_checkout_runs_by_default_with_node_as_its_shell() {
 }
 
 #[test]
+#[ignore = "needs python3"]
 fn verify_compares_with_test_py() {
-    if which::which("python3").is_err() {
-        return skipped("python3");
-    }
     let tree = Fixture::node(&[
         ("parallel/test-a.js", ""),
         ("parallel/test-a.mjs", ""),

@@ -4,8 +4,6 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
 
-use flotilla_messages::for_tests::skipped;
-use flotilla_os::process::preparation::check_isolation;
 use support::{Fixture, Ran, runner_path, says};
 
 use crate::DETACH;
@@ -209,10 +207,8 @@ fn serial_tests_overlap_neither_within_a_run_nor_between_two() {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn isolated_tests_run_side_by_side_each_in_a_namespace_but_not_those_that_need_the_network() {
-    if let Err(reason) = check_isolation(runner_path().as_ref()) {
-        return skipped(&format!("network namespaces ({reason})"));
-    }
     // Each waits for the other.
     let meets =
         "readlink /proc/self/ns/net >> seen; until [ $(wc -l < seen) -ge 2 ]; do sleep 0.01; done";

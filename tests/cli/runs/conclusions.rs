@@ -3,7 +3,6 @@
 use std::fs;
 use std::process::Command;
 
-use flotilla_messages::for_tests::skipped;
 use quick_junit::{Report, TestCaseStatus};
 use serde_json::Value;
 
@@ -148,6 +147,7 @@ impl Ended {
     fn tap(&self) -> Seen {
         let tap = text(&self.tree, "r.tap");
         let has_failures = tap.lines().any(|line| line.starts_with("not ok"));
+        // Where Perl's own reader of TAP is installed, it gives a second opinion.
         if which::which("prove").is_ok() {
             let proved = Ran(Command::new("prove")
                 .args(["-e", "cat"])
@@ -161,8 +161,6 @@ impl Ended {
                 proved.all()
             );
             assert!(!proved.all().contains("Badly formed"), "{}", proved.all());
-        } else {
-            skipped("prove");
         }
         Seen::of(has_failures, tap.contains("\nBail out! "))
     }

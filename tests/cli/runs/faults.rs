@@ -3,9 +3,7 @@
 use std::fs;
 use std::io::Write;
 use std::os::unix::fs::symlink;
-use std::process::Command;
 
-use flotilla_messages::for_tests::skipped;
 use serde_json::{Value, json};
 use support::runs::{lines, listed, mixed, printed, runner};
 use support::{Fixture, Ran, runner_path};
@@ -160,6 +158,7 @@ fn a_record_that_cannot_be_written_does_not_fail_the_run() {
 }
 
 #[test]
+#[ignore = "needs root, namespaces"]
 fn a_disk_that_fills_while_recording_does_not_fail_the_run() {
     let tree = Fixture::new();
     fs::create_dir_all(tree.path(STORE)).unwrap();
@@ -167,13 +166,6 @@ fn a_disk_that_fills_while_recording_does_not_fail_the_run() {
         "mount -t tmpfs -o size=16k none {}",
         tree.path(STORE).display()
     );
-    if !Command::new("unshare")
-        .args(["--mount", "sh", "-c", &mount])
-        .output()
-        .is_ok_and(|ran| ran.status.success())
-    {
-        return skipped("root and unshare, to mount a file system");
-    }
     let ran = noisy_run(
         &tree,
         &format!("unshare --mount sh -c '{mount} && exec \"$@\"' sh"),

@@ -1,7 +1,5 @@
 //! `--remote`, with BuildBox, whose worker has a sandbox. `FLOTILLA_BUILDBOX` names the directory with its programs.
 
-use flotilla_messages::for_tests::skipped;
-
 use super::is_as_here;
 use super::site::Site;
 use support::{Fixture, says};
@@ -15,11 +13,8 @@ const THERE: [&str; 3] = [
 const SYSTEM: [&str; 4] = ["/usr", "/bin", "/lib", "/lib64"];
 
 /// Starts a server whose actions see these directories of this machine, where it has them.
-fn site(mounts: &[&str]) -> Option<Site> {
-    let Ok(dir) = std::env::var("FLOTILLA_BUILDBOX") else {
-        skipped("BuildBox (FLOTILLA_BUILDBOX)");
-        return None;
-    };
+fn site(mounts: &[&str]) -> Site {
+    let dir = std::env::var("FLOTILLA_BUILDBOX").unwrap();
     let mut line = format!("start_buildbox '{dir}'");
     for mount in mounts {
         if let Ok(real) = std::fs::canonicalize(mount) {
@@ -29,21 +24,20 @@ fn site(mounts: &[&str]) -> Option<Site> {
             ));
         }
     }
-    Site::start(
-        &[&format!("{dir}/buildbox-casd"), "bwrap", "fusermount3"],
-        &line,
-    )
+    Site::start(&line)
 }
 
 #[test]
+#[ignore = "needs root, namespaces, $FLOTILLA_BUILDBOX"]
 fn the_reports_are_those_of_a_local_run() {
-    let Some(site) = site(&SYSTEM) else { return };
+    let site = site(&SYSTEM);
     is_as_here(|root, args| site.ran(root, args), &THERE[..2]);
 }
 
 #[test]
+#[ignore = "needs root, namespaces, $FLOTILLA_BUILDBOX"]
 fn a_pass_is_taken_from_the_cache_although_the_run_writes_into_the_tree() {
-    let Some(site) = site(&SYSTEM) else { return };
+    let site = site(&SYSTEM);
     let tree = Fixture::with(&[("a", "exit 0")]);
     let junit = format!("--junitout={}", tree.path("junit.xml").display());
     let args = [&THERE[..], &["--remote-cache=on", &junit]].concat();
@@ -52,8 +46,9 @@ fn a_pass_is_taken_from_the_cache_although_the_run_writes_into_the_tree() {
 }
 
 #[test]
+#[ignore = "needs root, namespaces, $FLOTILLA_BUILDBOX"]
 fn a_worker_without_a_c_library_is_explained() {
-    let Some(site) = site(&[]) else { return };
+    let site = site(&[]);
     let tree = Fixture::with(&[("a", "exit 0")]);
     // A static runner starts without a C library. It then finds that the engine, which is a shell script, does not.
     let explanation = if cfg!(target_env = "musl") {

@@ -1,6 +1,5 @@
 //! `--remote`, with BuildGrid. `FLOTILLA_BUILDGRID` names the virtual environment of Python that has it.
 
-use flotilla_messages::for_tests::skipped;
 use serde_json::json;
 
 use super::site::Site;
@@ -13,27 +12,23 @@ const THERE: [&str; 3] = [
     "--local-jobs=0",
 ];
 
-fn site() -> Option<Site> {
-    let Ok(venv) = std::env::var("FLOTILLA_BUILDGRID") else {
-        skipped("BuildGrid (FLOTILLA_BUILDGRID)");
-        return None;
-    };
-    Site::start(
-        &[&format!("{venv}/bin/bgd")],
-        &format!("start_buildgrid '{venv}' 4"),
-    )
+fn site() -> Site {
+    let venv = std::env::var("FLOTILLA_BUILDGRID").unwrap();
+    Site::start(&format!("start_buildgrid '{venv}' 4"))
 }
 
 #[test]
+#[ignore = "needs root, namespaces, $FLOTILLA_BUILDGRID"]
 fn the_reports_are_those_of_a_local_run() {
-    let Some(mut site) = site() else { return };
+    let mut site = site();
     is_as_here(|root, args| site.ran(root, args), &THERE[..2]);
     site.until_idle();
 }
 
 #[test]
+#[ignore = "needs root, namespaces, $FLOTILLA_BUILDGRID"]
 fn a_server_that_is_killed_gives_no_verdict() {
-    let Some(mut site) = site() else { return };
+    let mut site = site();
     let tree = sleepers();
     let start = |site: &mut Site, args: &[&str]| {
         let run = Running::until(site.runner(&tree.root(), args), "(on 10.77.0.11:50051)");
@@ -59,8 +54,9 @@ fn a_server_that_is_killed_gives_no_verdict() {
 }
 
 #[test]
+#[ignore = "needs root, namespaces, $FLOTILLA_BUILDGRID"]
 fn only_a_pass_with_the_same_inputs_is_taken_from_the_cache() {
-    let Some(site) = site() else { return };
+    let site = site();
     let tree = Fixture::with(&[("a", "exit 0"), ("b", "exit 1")]);
     let reports = Fixture::new();
     let cached = |mode: &str| {
@@ -91,8 +87,9 @@ fn only_a_pass_with_the_same_inputs_is_taken_from_the_cache() {
 }
 
 #[test]
+#[ignore = "needs root, namespaces, $FLOTILLA_BUILDGRID"]
 fn a_wrong_instance_and_a_platform_without_workers_hold_up_nothing() {
-    let Some(site) = site() else { return };
+    let site = site();
     let tree = Fixture::with(&[("a", "exit 0")]);
     says(
         &site.ran(

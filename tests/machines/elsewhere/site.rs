@@ -6,8 +6,6 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use flotilla_messages::for_tests::skipped;
-
 use super::command;
 use support::{Ran, until};
 
@@ -18,42 +16,14 @@ pub struct Site {
 }
 
 impl Site {
-    /// Starts a site and runs `first` in it. Reports a skipped test if this machine lacks root or one of `programs`.
-    pub fn start(programs: &[&str], first: &str) -> Option<Self> {
-        let lacking = ["unshare", "nsenter", "ip", "pkill"]
-            .iter()
-            .chain(programs)
-            .find(|name| which::which(name).is_err());
-        if let Some(name) = lacking {
-            skipped(name);
-            return None;
-        }
-        let unshare = || {
-            let mut command = Command::new("unshare");
-            command.args([
-                "--pid",
-                "--fork",
-                "--kill-child",
-                "--mount-proc",
-                "--net",
-                "--uts",
-            ]);
-            command
-        };
-        if !unshare()
-            .args(["ip", "link", "add", "hub", "type", "bridge"])
-            .output()
-            .unwrap()
-            .status
-            .success()
-        {
-            skipped("root, for network namespaces");
-            return None;
-        }
+    /// Starts a site and runs `first` in it.
+    pub fn start(first: &str) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let script = support::repository("tests/machines/elsewhere/site.sh");
-        let mut process = unshare();
+        let mut process = Command::new("unshare");
         process
+            .args(["--pid", "--fork", "--kill-child"])
+            .args(["--mount-proc", "--net", "--uts"])
             .arg("bash")
             .arg(script)
             .arg(dir.path())
@@ -73,7 +43,7 @@ impl Site {
         .unwrap();
         fs::set_permissions(config, fs::Permissions::from_mode(0o600)).unwrap();
         site.run(first);
-        Some(site)
+        site
     }
 
     /// Returns a path in the site's directory.

@@ -9,8 +9,8 @@ use support::{Fixture, runner_path, says, until};
 
 const ON_BOTH: [&str; 3] = ["--slurm=2", "--slurm-args=-c 2", "--local-jobs=0"];
 
-fn site() -> Option<Site> {
-    Site::start(&["slurmctld", "slurmd", "sbatch", "munged"], "start_slurm")
+fn site() -> Site {
+    Site::start("start_slurm")
 }
 
 fn until_nothing_is_left(site: &mut Site) {
@@ -24,8 +24,9 @@ fn until_nothing_is_left(site: &mut Site) {
 }
 
 #[test]
+#[ignore = "needs root, namespaces, slurmctld, munged"]
 fn the_reports_are_those_of_a_local_run() {
-    let Some(mut site) = site() else { return };
+    let mut site = site();
     is_as_here(
         |root, args| site.ran(root, args),
         &["--slurm=1", "--slurm-args=-c 2 -w node1"],
@@ -34,8 +35,9 @@ fn the_reports_are_those_of_a_local_run() {
 }
 
 #[test]
+#[ignore = "needs root, namespaces, slurmctld, munged"]
 fn nothing_is_lost_with_a_killed_slurmd_or_pilot() {
-    let Some(mut site) = site() else { return };
+    let mut site = site();
     let tree = sleepers();
     (0..30).for_each(|number| tree.test(&format!("t{number}"), "sleep 0.5"));
     let mut run = Running::until(site.runner(&tree.root(), &ON_BOTH), "(on slurm-1)");
@@ -48,8 +50,9 @@ fn nothing_is_lost_with_a_killed_slurmd_or_pilot() {
 }
 
 #[test]
+#[ignore = "needs root, namespaces, slurmctld, munged"]
 fn the_pilots_of_a_killed_runner_are_cancelled_whether_they_run_or_wait() {
-    let Some(mut site) = site() else { return };
+    let mut site = site();
     let tree = Fixture::with(&[("a", "exit 0"), ("b", "sleep 1000")]);
     let args = ["--slurm=5", "--slurm-args=-c 2", "--local-jobs=0"];
     let mut run = Running::until(site.runner(&tree.root(), &args), ": pass");
@@ -60,8 +63,9 @@ fn the_pilots_of_a_killed_runner_are_cancelled_whether_they_run_or_wait() {
 }
 
 #[test]
+#[ignore = "needs root, namespaces, slurmctld, munged"]
 fn a_pilot_needs_the_token_of_its_run() {
-    let Some(mut site) = site() else { return };
+    let mut site = site();
     let tree = Fixture::with(&[("a", "exit 0")]);
     let start = || {
         Running::until(
@@ -107,8 +111,9 @@ fn a_pilot_needs_the_token_of_its_run() {
 }
 
 #[test]
+#[ignore = "needs root, namespaces, slurmctld, munged"]
 fn a_refused_job_and_an_address_that_nodes_cannot_reach_are_named() {
-    let Some(mut site) = site() else { return };
+    let mut site = site();
     let tree = Fixture::with(&[("a", "exit 0")]);
     for (option, words) in [
         ("--slurm-args=-p nowhere", "Invalid partition"),
@@ -143,9 +148,9 @@ fn a_refused_job_and_an_address_that_nodes_cannot_reach_are_named() {
 }
 
 #[test]
-#[ignore = "Slurm's shortest time limit is a minute"]
+#[ignore = "Slurm's shortest time limit is a minute: .ci/full elsewhere"]
 fn a_job_at_its_time_limit_gives_no_verdict() {
-    let Some(mut site) = site() else { return };
+    let mut site = site();
     let tree = Fixture::with(&[("a", "exit 0"), ("b", "sleep 1000")]);
     let args = [
         "--slurm=1",

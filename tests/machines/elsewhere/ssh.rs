@@ -4,13 +4,14 @@ use super::site::Site;
 use super::{ALL_PASSED, Running, is_as_here, sleepers};
 use support::{Fixture, says};
 
-fn site() -> Option<Site> {
-    Site::start(&["ssh", "/usr/sbin/sshd"], "start_sshd")
+fn site() -> Site {
+    Site::start("start_sshd")
 }
 
 #[test]
+#[ignore = "needs root, namespaces, ssh, /usr/sbin/sshd"]
 fn the_reports_are_those_of_a_local_run() {
-    let Some(mut site) = site() else { return };
+    let mut site = site();
     is_as_here(
         |root, args| site.ran(root, args),
         &["--ssh=root@node1:22*2"],
@@ -19,8 +20,9 @@ fn the_reports_are_those_of_a_local_run() {
 }
 
 #[test]
+#[ignore = "needs root, namespaces, ssh, /usr/sbin/sshd"]
 fn a_password_and_an_unknown_host_key_are_explained_and_never_asked_for() {
-    let Some(site) = site() else { return };
+    let site = site();
     let tree = Fixture::with(&[("a", "exit 0")]);
     let words = [
         "cannot type a password: use a key (`ssh-copy-id asks`)",
@@ -44,8 +46,9 @@ fn a_password_and_an_unknown_host_key_are_explained_and_never_asked_for() {
 }
 
 #[test]
+#[ignore = "needs root, namespaces, ssh, /usr/sbin/sshd"]
 fn nothing_is_lost_with_a_killed_worker_and_nothing_is_left_of_a_killed_runner() {
-    let Some(mut site) = site() else { return };
+    let mut site = site();
     let tree = sleepers();
     let args = ["--ssh=node1*2", "--local-jobs=0"];
     let run = Running::until(site.runner(&tree.root(), &args), ": pass");
@@ -67,8 +70,9 @@ fn nothing_is_lost_with_a_killed_worker_and_nothing_is_left_of_a_killed_runner()
 }
 
 #[test]
+#[ignore = "needs root, namespaces, ssh, /usr/sbin/sshd"]
 fn an_open_control_master_is_used_and_stays_open() {
-    let Some(mut site) = site() else { return };
+    let mut site = site();
     site.run("echo ControlPath $PWD/master >>ssh_config; ssh -F ssh_config -fNM node1; rm key");
     let tree = Fixture::with(&[("a", "exit 0")]);
     says(

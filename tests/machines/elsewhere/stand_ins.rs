@@ -5,8 +5,6 @@ use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt, lchown, symlink};
 use std::path::PathBuf;
 use std::process::Command;
 
-use flotilla_messages::for_tests::skipped;
-
 use super::command;
 use support::{Fixture, Ran, runner_path, says, until};
 
@@ -119,14 +117,8 @@ fn a_host_with_an_unusable_home_keeps_the_program_in_the_store() {
 }
 
 #[test]
+#[ignore = "needs root, namespaces"]
 fn a_home_that_is_full_or_noexec_is_named_with_the_way_out() {
-    if !Command::new("unshare")
-        .args(["--mount", "true"])
-        .output()
-        .is_ok_and(|it| it.status.success())
-    {
-        return skipped("root, for mounts");
-    }
     let desk = Desk::new();
     fs::create_dir(desk.home.path("far")).unwrap();
     desk.install("login", SSH);
@@ -391,10 +383,8 @@ fn no_program_is_kept_below_a_directory_that_others_can_change() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_program_or_a_directory_of_another_user_is_not_used() {
-    if !is_root() {
-        return skipped("root, for files of another user");
-    }
     for run in PLACINGS {
         let desk = with_slurm();
         says(&run(&desk), 0, &["1 passed"]);

@@ -2,7 +2,8 @@
 //! again.
 //!
 //! ```sh
-//! FLOTILLA_CHAOS_RUNS=50 FLOTILLA_CHAOS_SEED=7 FLOTILLA_CHAOS_FLEETS=4 cargo test --test machines faults::chaos -- --nocapture
+//! FLOTILLA_CHAOS_RUNS=50 FLOTILLA_CHAOS_SEED=7 FLOTILLA_CHAOS_FLEETS=4 \
+//!   cargo test --test machines faults::chaos -- --ignored --nocapture
 //! ```
 //!
 //! Without the first variable there are two runs. The third spreads them over fleets that work at the same time. Prints
@@ -323,7 +324,8 @@ fn checked_run(fleet: &Fleet, known: &Known, rival: &Known, seed: u64) -> usize 
 /// seed if it failed.
 fn series(next_seed: impl Fn() -> Option<u64>) -> Vec<Result<usize, u64>> {
     let mut results = Vec::new();
-    while let Some(fleet) = Fleet::with_disks(&[Some(DISK); 4]) {
+    loop {
+        let fleet = Fleet::with_disks(&[Some(DISK); 4]);
         let known = Known::mixed(TESTS).with_large_file();
         let rival = Known::of(TESTS / 3, "sleep 0.1");
         loop {
@@ -343,10 +345,10 @@ fn series(next_seed: impl Fn() -> Option<u64>) -> Vec<Result<usize, u64>> {
             }
         }
     }
-    results
 }
 
 #[test]
+#[ignore = "needs root, namespaces, python3"]
 fn many_runs_with_random_faults_lose_nothing() {
     let first = setting("FLOTILLA_CHAOS_SEED").unwrap_or(0);
     let wanted = std::env::var("FLOTILLA_CHAOS_WITH").unwrap_or_default();

@@ -5,7 +5,6 @@ use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 
-use flotilla_messages::for_tests::skipped;
 use rustix::process::{Pid, Signal, kill_process};
 use support::bridge::{Bridge, Host, succeeded_all, tool, usable};
 use support::machine::Machine;
@@ -25,27 +24,21 @@ pub struct Fleet {
 const NAMES: [&str; 5] = ["own", "p1", "p2", "p3", "p4"];
 
 impl Fleet {
-    /// Starts four peers with two jobs each. Reports a skipped test and returns `None` if that is not possible.
-    pub fn start() -> Option<Self> {
+    /// Starts four peers with two jobs each.
+    pub fn start() -> Self {
         Self::with_disks(&[None; 4])
     }
 
     /// Starts four peers. Those with a size have their homes on disks of this many MiB.
-    pub fn with_disks(sizes: &[Option<u32>; 4]) -> Option<Self> {
-        let bridge = Bridge::build(&NAMES)?;
+    pub fn with_disks(sizes: &[Option<u32>; 4]) -> Self {
+        let bridge = Bridge::build(&NAMES);
         let own = Host::new(&bridge, "own");
         let mut peers = Vec::new();
         let mut disks = Vec::new();
         for (name, size) in NAMES.iter().skip(1).zip(sizes) {
             let machine = Machine::bare();
             if let Some(size) = size {
-                match Disk::mount(&machine.path(""), *size) {
-                    Ok(disk) => disks.push(disk),
-                    Err(reason) => {
-                        skipped(&format!("a small disk: {reason}"));
-                        return None;
-                    }
-                }
+                disks.push(Disk::mount(&machine.path(""), *size).unwrap());
             }
             machine.done(&["setup"]);
             fs::write(machine.path("peerd.toml"), "[work]\njobs = 2\n").unwrap();
@@ -65,7 +58,7 @@ impl Fleet {
         for peer in &fleet.peers {
             fleet.until_usable(peer);
         }
-        Some(fleet)
+        fleet
     }
 
     /// Starts all daemons in parallel.

@@ -8,8 +8,9 @@ use super::run::{Known, Run, WRITES};
 
 /// Regression: tests were "CRASH: took down 2 executors".
 #[test]
+#[ignore = "needs root, namespaces"]
 fn tests_pass_although_all_peers_are_killed_twice() {
-    let Some(fleet) = Fleet::start() else { return };
+    let fleet = Fleet::start();
     let known = Known::of(8, "sleep 3");
     let mut run = Run::start(&fleet.own, &known, &["--local-jobs=0"]);
     for joined in [" joined (", " joined again ("] {
@@ -23,8 +24,9 @@ fn tests_pass_although_all_peers_are_killed_twice() {
 
 /// Regression: the first dial to each peer failed, so the run ended at once and no test had a verdict.
 #[test]
+#[ignore = "needs root, namespaces"]
 fn a_run_survives_an_outage_that_its_daemon_has_not_noticed_yet() {
-    let Some(fleet) = Fleet::start() else { return };
+    let fleet = Fleet::start();
     let known = Known::of(8, "exit 0");
     fleet.bridge.plug(&fleet.own.name, false);
     let mut run = Run::start(&fleet.own, &known, &["--local-jobs=0"]);
@@ -40,7 +42,7 @@ fn a_run_survives_an_outage_that_its_daemon_has_not_noticed_yet() {
 
 /// Prints how long twelve tests of 8 s take if each kind of fault happens twice. The pauses are the measured scene.
 #[test]
-#[ignore = "takes five minutes: .ci/full"]
+#[ignore = "slow: .ci/full long"]
 fn long_tests_pass_whatever_happens_to_all_peers() {
     type Fault = fn(&Fleet);
     const FAULTS: [(&str, Fault); 7] = [
@@ -66,7 +68,7 @@ fn long_tests_pass_whatever_happens_to_all_peers() {
     std::thread::scope(|scope| {
         for (name, fault) in FAULTS {
             scope.spawn(move || {
-                let Some(fleet) = Fleet::start() else { return };
+                let fleet = Fleet::start();
                 let times: Vec<_> = (0..5).map(|_| timed(&fleet, fault)).collect();
                 println!("{name}: {times:.1?}");
             });
@@ -113,10 +115,9 @@ fn timed(fleet: &Fleet, fault: fn(&Fleet)) -> (Duration, Duration) {
 
 /// Regression: tests that failed before the peer noticed its full disk were FAIL.
 #[test]
+#[ignore = "needs root, namespaces"]
 fn a_full_disk_is_no_verdict() {
-    let Some(fleet) = Fleet::with_disks(&[Some(24), Some(24), Some(24), None]) else {
-        return;
-    };
+    let fleet = Fleet::with_disks(&[Some(24), Some(24), Some(24), None]);
     let known = Known::of(150, &format!("sleep 0.03 && {WRITES}"));
     let mut run = Run::start(&fleet.own, &known, &["--local-jobs=0"]);
     run.reaches(|run| run.verdicts() >= 20);

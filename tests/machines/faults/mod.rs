@@ -1,6 +1,5 @@
 //! Runs over peers on a network with faults: machines are killed or frozen, lose their cable or run out of disk space.
-//! Real binaries, with a network namespace for each machine. Needs root and iproute2; otherwise the tests report that
-//! they are skipped.
+//! Real binaries, with a network namespace for each machine. Needs root and iproute2.
 //!
 //! Whatever happens, the exit code is right, every test has exactly one verdict, no process is left anywhere, and the
 //! next run works. [`chaos`] plays many such runs in a row.
@@ -11,7 +10,6 @@ mod losses;
 mod run;
 mod wire;
 
-use flotilla_messages::for_tests::skipped;
 use rustix::process::Signal;
 use support::until;
 
@@ -27,6 +25,7 @@ const UNDER_WAY: usize = 20;
 /// Each of these scenes waits until a silence is noticed, on its own network. In parallel they take no longer than one
 /// of them.
 #[test]
+#[ignore = "needs root, namespaces"]
 fn silence_of_any_machine_costs_nothing() {
     const SCENES: [(&str, fn()); 4] = [
         (
@@ -58,8 +57,9 @@ fn silence_of_any_machine_costs_nothing() {
 }
 
 #[test]
+#[ignore = "needs root, namespaces"]
 fn a_peer_that_is_killed_costs_nothing() {
-    let Some(fleet) = Fleet::start() else { return };
+    let fleet = Fleet::start();
     let known = Known::mixed(TESTS);
     let mut run = fleet.run(&known);
     run.amid(&fleet.all(), UNDER_WAY);
@@ -73,8 +73,9 @@ fn a_peer_that_is_killed_costs_nothing() {
 }
 
 #[test]
+#[ignore = "needs root, namespaces"]
 fn a_runner_that_is_killed_leaves_nothing_on_any_machine_and_the_peers_are_free() {
-    let Some(fleet) = Fleet::start() else { return };
+    let fleet = Fleet::start();
     // None of these tests ends by itself.
     let endless = Known::of(30, "setsid sleep 1000 & sleep 1000");
     let mut run = fleet.run(&endless);
@@ -91,7 +92,7 @@ fn a_runner_that_is_killed_leaves_nothing_on_any_machine_and_the_peers_are_free(
 }
 
 fn a_paused_peer_costs_nothing_and_continues_later() {
-    let Some(fleet) = Fleet::start() else { return };
+    let fleet = Fleet::start();
     let known = Known::mixed(TESTS);
     let mut run = fleet.run(&known);
     run.amid(&fleet.all(), UNDER_WAY);
@@ -103,7 +104,7 @@ fn a_paused_peer_costs_nothing_and_continues_later() {
 }
 
 fn a_peer_whose_cable_is_pulled_out_costs_nothing_and_is_back_with_it() {
-    let Some(fleet) = Fleet::start() else { return };
+    let fleet = Fleet::start();
     let known = Known::mixed(TESTS);
     let mut run = fleet.run(&known);
     run.amid(&fleet.all(), UNDER_WAY);
@@ -120,7 +121,7 @@ fn a_peer_whose_cable_is_pulled_out_costs_nothing_and_is_back_with_it() {
 }
 
 fn a_runner_whose_own_cable_is_pulled_out_does_the_rest_alone() {
-    let Some(fleet) = Fleet::start() else { return };
+    let fleet = Fleet::start();
     let known = Known::mixed(TESTS / 2);
     let mut run = fleet.run(&known);
     run.amid(&fleet.all(), UNDER_WAY / 2);
@@ -132,7 +133,7 @@ fn a_runner_whose_own_cable_is_pulled_out_does_the_rest_alone() {
 
 /// As with a laptop whose lid is closed.
 fn a_runner_that_sleeps_until_its_peers_have_given_it_up_gets_all_its_verdicts() {
-    let Some(fleet) = Fleet::start() else { return };
+    let fleet = Fleet::start();
     let known = Known::mixed(TESTS / 2);
     let mut run = fleet.run(&known);
     run.amid(&fleet.all(), UNDER_WAY / 2);
@@ -144,12 +145,10 @@ fn a_runner_that_sleeps_until_its_peers_have_given_it_up_gets_all_its_verdicts()
 }
 
 #[test]
+#[ignore = "needs root, namespaces, python3"]
 fn delay_and_loss_cost_nothing() {
-    let Some(fleet) = Fleet::start() else { return };
-    let slow = match Lossy::new(&fleet.bridge, &fleet.all(), 100, 1.0, 1) {
-        Ok(slow) => slow,
-        Err(reason) => return skipped(&format!("slow cables: {reason}")),
-    };
+    let fleet = Fleet::start();
+    let slow = Lossy::new(&fleet.bridge, &fleet.all(), 100, 1.0, 1).unwrap();
     // Some peers may have been silent while the cables were changed.
     for peer in &fleet.peers {
         fleet.until_usable(peer);
@@ -165,11 +164,10 @@ fn delay_and_loss_cost_nothing() {
 }
 
 #[test]
+#[ignore = "needs root, namespaces"]
 fn a_full_disk_does_not_fail_a_test() {
     // The first peer's disk has no room for the inputs; the second one's fills up while tests run.
-    let Some(fleet) = Fleet::with_disks(&[Some(6), Some(40), None, None]) else {
-        return;
-    };
+    let fleet = Fleet::with_disks(&[Some(6), Some(40), None, None]);
     let known = Known::of(TESTS, &format!("{WRITES} && sleep 0.1"));
     known.tree.file("test/mjsunit/large.bin", vec![7; 9 << 20]);
     let mut run = fleet.run(&known);
@@ -188,8 +186,9 @@ fn a_full_disk_does_not_fail_a_test() {
 }
 
 #[test]
+#[ignore = "needs root, namespaces"]
 fn two_runners_at_once_both_get_all_their_verdicts() {
-    let Some(fleet) = Fleet::start() else { return };
+    let fleet = Fleet::start();
     let one = Known::mixed(TESTS / 2);
     let other = Known::mixed(TESTS / 3);
     let runs = [fleet.run(&one), fleet.run(&other)];

@@ -6,7 +6,6 @@ use std::os::unix::net::UnixDatagram;
 use std::process::{Command, Output};
 use std::time::Duration;
 
-use flotilla_messages::for_tests::skipped;
 use rustix::process::Signal;
 use support::machine::{Machine, failed, succeeded, until};
 
@@ -271,11 +270,8 @@ fn without_an_identity_only_start_makes_one() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn root_is_refused_unless_asked_for() {
-    if !rustix::process::geteuid().is_root() {
-        skipped("root");
-        return;
-    }
     let machine = Machine::new();
     for word in ["start", "run", "restart"] {
         machine.refused(&[word], 1, &["root", "--allow-root"]);

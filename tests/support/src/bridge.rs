@@ -5,7 +5,6 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
-use flotilla_messages::for_tests::skipped;
 use serde_json::Value;
 
 use crate::machine::{Machine, succeeded, until};
@@ -20,26 +19,16 @@ pub struct Bridge {
 }
 
 impl Bridge {
-    /// Builds a bridge with a cable to each of these hosts, which get the addresses 10.78.0.1 and so on. Reports a
-    /// skipped test and returns `None` if that is not possible.
-    pub fn build(hosts: &[&str]) -> Option<Self> {
-        if !rustix::process::geteuid().is_root() {
-            skipped("root, for network namespaces");
-            return None;
-        }
+    /// Builds a bridge with a cable to each of these hosts, which get the addresses 10.78.0.1 and so on. Needs root.
+    pub fn build(hosts: &[&str]) -> Self {
         let number = BRIDGES.fetch_add(1, Ordering::Relaxed);
         let name = format!("flotilla{}-{number}", std::process::id());
         let mut bridge = Self {
             name,
             hosts: Vec::new(),
         };
-        match bridge.lay(hosts) {
-            Ok(()) => Some(bridge),
-            Err(reason) => {
-                skipped(&format!("network namespaces: {reason}"));
-                None
-            }
-        }
+        bridge.lay(hosts).unwrap();
+        bridge
     }
 
     fn lay(&mut self, hosts: &[&str]) -> Result<(), String> {

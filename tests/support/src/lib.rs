@@ -302,6 +302,15 @@ impl Fixture {
     }
 }
 
+/// Makes a program available at `to`, by a hard link or else by a copy.
+pub fn place_program(program: &str, to: &Path) {
+    if fs::hard_link(program, to).is_err() {
+        // If this process wrote the copy, a child that another test starts meanwhile would keep the file busy.
+        let copied = Command::new("cp").arg(program).arg(to).status().unwrap();
+        assert!(copied.success());
+    }
+}
+
 /// Copies a directory.
 pub fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();

@@ -74,17 +74,7 @@ impl Machine {
     pub fn for_user(id: u32) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let program = dir.path().join("peerd");
-        if fs::hard_link(crate::peerd_path(), &program).is_err() {
-            // Not by this process: a child that another test starts meanwhile would keep the file busy.
-            assert!(
-                Command::new("cp")
-                    .arg(crate::peerd_path())
-                    .arg(&program)
-                    .status()
-                    .unwrap()
-                    .success()
-            );
-        }
+        crate::place_program(crate::peerd_path(), &program);
         chown(dir.path(), Some(id), Some(id)).unwrap();
         let machine = Self {
             dir,

@@ -214,7 +214,7 @@ fn made_up_keys_keep_a_host_neither_from_replying_nor_from_announcing() {
 
 /// Run with `--nocapture` to see the numbers.
 #[test]
-#[ignore = "a long simulation: .ci/full"]
+#[ignore = "slow: .ci/full long"]
 fn a_thousand_peers_cost_one_of_them_little() {
     cost_one_of_them_little(1000);
 }

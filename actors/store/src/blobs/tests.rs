@@ -3,7 +3,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, SystemTime};
 
-use flotilla_messages::for_tests::skipped;
 use flotilla_messages::inputs::{Digest, Pack, PackPart, Packer};
 
 use super::*;
@@ -438,16 +437,15 @@ fn small_packs_are_merged_without_the_damaged_one() {
 struct SmallDisk(tempfile::TempDir);
 
 impl SmallDisk {
-    /// Mounts it; `None` if that is not allowed.
-    fn new() -> Option<Self> {
+    fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let mount = Command::new("mount")
             .args(["-t", "tmpfs", "-o", "size=64k", "tmpfs"])
             .arg(dir.path())
-            .output();
-        mount
-            .is_ok_and(|output| output.status.success())
-            .then_some(Self(dir))
+            .output()
+            .unwrap();
+        assert!(mount.status.success(), "{mount:?}");
+        Self(dir)
     }
 }
 
@@ -458,11 +456,9 @@ impl Drop for SmallDisk {
 }
 
 #[test]
+#[ignore = "needs root, namespaces"]
 fn a_full_disk_is_this_machines_fault_and_no_corrupt_blob() {
-    let Some(disk) = SmallDisk::new() else {
-        skipped("root, to mount a small disk");
-        return;
-    };
+    let disk = SmallDisk::new();
     let dir = disk.0.path();
     let mut store = BlobStore::open(dir, LIMIT).unwrap();
     // Bytes that zstd cannot make smaller.

@@ -6,7 +6,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use flotilla_messages::for_tests::skipped;
 use flotilla_messages::packet::{Native, Version};
 
 use super::loader::read_elf;
@@ -199,16 +198,18 @@ fn files_that_are_not_elf_programs_are_reported() {
 }
 
 #[test]
+#[cfg_attr(
+    not(target_env = "gnu"),
+    ignore = "this program is not linked to glibc"
+)]
 fn this_machine_can_run_its_own_programs_and_none_of_a_later_one() {
     let own = std::env::current_exe().unwrap();
     let found = survey(&[own], &[]).unwrap();
     let libc = found
         .versions
         .iter()
-        .find(|version| version.library == "libc.so.6");
-    let Some(libc) = libc else {
-        return skipped("a program that is linked to glibc");
-    };
+        .find(|version| version.library == "libc.so.6")
+        .unwrap();
     assert!(
         numbered(&libc.name).is_some_and(|(family, _)| family == "GLIBC"),
         "{libc:?}"

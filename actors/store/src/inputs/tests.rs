@@ -1,6 +1,7 @@
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::PathBuf;
+use std::time::{Duration, Instant};
 
 use flotilla_messages::inputs::{Digest, EntryKind, SurveyError, TreeLimits, survey};
 
@@ -312,18 +313,16 @@ fn a_small_file_is_read_whatever_the_cache_says() {
 }
 
 #[test]
+#[ignore = "needs reliable-times"]
 fn a_large_old_file_is_read_once_where_times_are_reliable() {
     // A test cannot make an old file: the kernel alone sets the time of a change.
-    let may_keep = |path: &PathBuf| {
-        let stat = path.symlink_metadata().map(|meta| FileStamp::from(&meta));
-        stat.is_ok_and(|stat| stat_cache::may_keep(path, &stat, flotilla_os::unix_nanos()))
-    };
-    let programs = fs::read_dir("/usr/bin").unwrap().flatten();
-    let Some(source) = programs.map(|entry| entry.path()).find(may_keep) else {
-        return flotilla_messages::for_tests::skipped(
-            "a large program on a file system with reliable times",
-        );
-    };
+    let source = std::env::current_exe().unwrap();
+    let stamp = FileStamp::from(&source.metadata().unwrap());
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while !stat_cache::may_keep(&source, &stamp, flotilla_os::unix_nanos()) {
+        assert!(Instant::now() < deadline, "its times never count");
+        std::thread::park_timeout(Duration::from_millis(100));
+    }
     let files = Files::new(&[]);
     let selection = Selection {
         placed: vec![Placed {

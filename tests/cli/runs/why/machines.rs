@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::{Child, Command, Stdio};
 
-use flotilla_messages::for_tests::{reserved_udp_port, skipped};
+use flotilla_messages::for_tests::reserved_udp_port;
 use rustix::process::Signal;
 use support::machine::Machine;
 use support::runs::ended;
@@ -160,11 +160,13 @@ fn not_used_because_it_is_not_trusted() {
 }
 
 #[test]
+#[ignore = "needs glibc"]
 fn not_used_because_the_engine_is_for_another_platform() {
     let mut engine = fs::read("/bin/true").unwrap();
-    let Some(version) = engine.windows(8).position(|bytes| bytes == b"GLIBC_2.") else {
-        return skipped("glibc");
-    };
+    let version = engine
+        .windows(8)
+        .position(|bytes| bytes == b"GLIBC_2.")
+        .unwrap();
     engine[version + 6] = b'9';
     let pair = Pair::new(&[]);
     let tree = Fixture::with(&[("a", "")]);
@@ -174,6 +176,7 @@ fn not_used_because_the_engine_is_for_another_platform() {
 }
 
 #[test]
+#[ignore = "needs root, namespaces"]
 fn not_used_because_its_disk_is_full() {
     let pair = Pair::new(&[]);
     let tree = Fixture::with(&[("a", "")]);
@@ -183,10 +186,9 @@ fn not_used_because_its_disk_is_full() {
     let mount = Command::new("mount")
         .args(["-t", "tmpfs", "-o", "size=1m", "tmpfs"])
         .arg(&disk)
-        .output();
-    if !mount.is_ok_and(|output| output.status.success()) {
-        return skipped("root, to mount a small disk");
-    }
+        .output()
+        .unwrap();
+    assert!(mount.status.success(), "{mount:?}");
     let ended = pair.start(&tree, &["--local-jobs=0"]).wait_with_output();
     Command::new("umount")
         .arg("-l")

@@ -12,7 +12,6 @@ use std::time::Duration;
 use actix::Addr;
 use ed25519_dalek::{Signer, SigningKey};
 use flotilla_messages::fingerprint::spki;
-use flotilla_messages::for_tests::skipped;
 use flotilla_messages::wire::Packet;
 use rustls::client::AlwaysResolvesClientRawPublicKeys;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -651,8 +650,8 @@ async fn nothing_is_sent_to_an_ordinary_tls_server() {
     assert!(matches!(end, End::Insecure(_)), "{end}");
 }
 
-/// Creates a certificate and its key, `cert.pem` and `key.pem`. Returns false, with a message, if openssl is missing.
-fn certificate(directory: &Path) -> bool {
+/// Creates a certificate and its key, `cert.pem` and `key.pem`.
+fn certificate(directory: &Path) {
     let made = Command::new("openssl")
         .args(
             "req -x509 -newkey ed25519 -nodes -subj /CN=peer -days 2 -keyout key.pem -out cert.pem"
@@ -660,25 +659,20 @@ fn certificate(directory: &Path) -> bool {
         )
         .current_dir(directory)
         .stdin(Stdio::null())
-        .output();
-    let Ok(made) = made else {
-        skipped("openssl");
-        return false;
-    };
+        .output()
+        .unwrap();
     assert!(
         made.status.success(),
         "{}",
         String::from_utf8_lossy(&made.stderr)
     );
-    true
 }
 
 #[actix_rt::test]
+#[ignore = "needs openssl"]
 async fn openssl_without_raw_keys_is_refused() {
     let dir = tempfile::tempdir().unwrap();
-    if !certificate(dir.path()) {
-        return;
-    }
+    certificate(dir.path());
     let (mut a, mut b) = Peer::pair();
     let ways = [
         "-tls1_3",
@@ -724,11 +718,10 @@ impl Drop for Running {
 }
 
 #[actix_rt::test]
+#[ignore = "needs openssl"]
 async fn nothing_is_sent_to_an_openssl_server_without_raw_keys() {
     let dir = tempfile::tempdir().unwrap();
-    if !certificate(dir.path()) {
-        return;
-    }
+    certificate(dir.path());
     let mut a = Peer::new(1);
     let server = Command::new("openssl")
         .args(

@@ -8,7 +8,6 @@ use std::process::{Command, Stdio};
 use ed25519_dalek::SigningKey;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::fingerprint::KeyError;
-use flotilla_messages::for_tests::skipped;
 use flotilla_messages::statement::Statement;
 
 use super::{public_pem, *};
@@ -34,22 +33,19 @@ fn secret(n: u8) -> SigningKey {
     SigningKey::from_bytes(&[n; 32])
 }
 
-/// Returns the standard output of a command, or `None`, with a message, if the command is not installed.
-fn output(program: &str, args: &[&str]) -> Option<String> {
-    let Ok(output) = Command::new(program)
+/// Returns the standard output of a command.
+fn output(program: &str, args: &[&str]) -> String {
+    let output = Command::new(program)
         .args(args)
         .stdin(Stdio::null())
         .output()
-    else {
-        skipped(program);
-        return None;
-    };
+        .unwrap();
     assert!(
         output.status.success(),
         "{program} {args:?}: {}",
         String::from_utf8_lossy(&output.stderr)
     );
-    Some(String::from_utf8(output.stdout).unwrap())
+    String::from_utf8(output.stdout).unwrap()
 }
 
 #[test]
@@ -166,7 +162,7 @@ fn a_key_file_that_is_not_a_regular_file_is_refused() {
 
 #[test]
 fn a_key_file_that_is_not_ed25519_is_refused() {
-    let (dir, home) = home();
+    let (_dir, home) = home();
     home.setup().unwrap();
     let good = fs::read(home.key_file()).unwrap();
     let public = secret(1).verifying_key();
@@ -188,10 +184,15 @@ fn a_key_file_that_is_not_ed25519_is_refused() {
     }
     fs::write(home.key_file(), vec![b'-'; 5000]).unwrap();
     assert!(matches!(home.identity(), Err(HomeError::TooLarge { .. })));
+}
+
+#[test]
+#[ignore = "needs openssl"]
+fn a_private_key_of_another_kind_is_refused() {
+    let (dir, home) = home();
+    home.setup().unwrap();
     for (kind, genpkey) in OTHER_KEYS {
-        let Some(other) = other_key(dir.path(), kind, genpkey) else {
-            return;
-        };
+        let other = other_key(dir.path(), kind, genpkey);
         fs::write(home.key_file(), fs::read(other).unwrap()).unwrap();
         assert!(
             matches!(home.identity(), Err(HomeError::NoPrivateKey(_))),
@@ -217,22 +218,22 @@ const OTHER_KEYS: [(&str, &str); 6] = [
 ];
 
 /// Creates a key of [`OTHER_KEYS`] and returns its path.
-fn other_key(directory: &Path, kind: &str, genpkey: &str) -> Option<String> {
+fn other_key(directory: &Path, kind: &str, genpkey: &str) -> String {
     let path = directory.join(kind).to_str().unwrap().to_owned();
     let args: Vec<_> = ["genpkey", "-out", &path]
         .into_iter()
         .chain(genpkey.split(' '))
         .collect();
-    output("openssl", &args).map(|_| path)
+    output("openssl", &args);
+    path
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn a_public_key_that_is_not_ed25519_is_not_approved_nor_is_any_private_one() {
     let dir = tempfile::tempdir().unwrap();
     for (kind, genpkey) in OTHER_KEYS {
-        let Some(private) = other_key(dir.path(), kind, genpkey) else {
-            return;
-        };
+        let private = other_key(dir.path(), kind, genpkey);
         let given = public_key_file(Path::new(&private));
         assert!(
             matches!(given, Err(HomeError::PrivateKeyGiven(_))),
@@ -245,8 +246,7 @@ fn a_public_key_that_is_not_ed25519_is_not_approved_nor_is_any_private_one() {
         output(
             "openssl",
             &["pkey", "-in", &private, "-pubout", "-out", &public],
-        )
-        .unwrap();
+        );
         let given = public_key_file(Path::new(&public));
         assert!(
             matches!(
@@ -260,7 +260,7 @@ fn a_public_key_that_is_not_ed25519_is_not_approved_nor_is_any_private_one() {
         );
         // In the older forms, the first line names the kind of the key.
         if kind == "RSA" || kind == "P-256" {
-            let older = output("openssl", &["pkey", "-in", &private, "-traditional"]).unwrap();
+            let older = output("openssl", &["pkey", "-in", &private, "-traditional"]);
             let given = public_key(older.as_bytes());
             assert_eq!(given, Err(PublicKeyError::Private), "{kind}: {older}");
         }
@@ -272,7 +272,7 @@ fn a_public_key_that_is_not_ed25519_is_not_approved_nor_is_any_private_one() {
     let cert = cert.to_str().unwrap();
     let request = "req -x509 -newkey ed25519 -nodes -subj /CN=peer -keyout";
     let args: Vec<_> = request.split(' ').chain([key, "-out", cert]).collect();
-    output("openssl", &args).unwrap();
+    output("openssl", &args);
     let given = public_key_file(Path::new(cert));
     assert!(
         matches!(
@@ -287,20 +287,19 @@ fn a_public_key_that_is_not_ed25519_is_not_approved_nor_is_any_private_one() {
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn openssl_reads_our_keys_and_we_read_openssls() {
     let (dir, home) = home();
     let (identity, _) = home.setup().unwrap();
     let public = home.trusted_file(&identity.fingerprint());
     let public = public.to_str().unwrap();
-    let Some(text) = output(
+    let text = output(
         "openssl",
         &["pkey", "-pubin", "-in", public, "-noout", "-text"],
-    ) else {
-        return;
-    };
+    );
     assert!(text.contains("ED25519"), "{text}");
     let script = format!("openssl pkey -pubin -in '{public}' -outform DER | sha256sum");
-    let sum = output("sh", &["-c", &script]).unwrap();
+    let sum = output("sh", &["-c", &script]);
     assert!(
         sum.starts_with(&identity.fingerprint().to_string()),
         "{sum}"
@@ -309,8 +308,7 @@ fn openssl_reads_our_keys_and_we_read_openssls() {
     let again = output(
         "openssl",
         &["pkey", "-in", key.to_str().unwrap(), "-pubout"],
-    )
-    .unwrap();
+    );
     assert_eq!(
         again,
         fs::read_to_string(public).unwrap(),

@@ -683,7 +683,7 @@ fn many_tests_go_through_one_by_one() {
 }
 
 #[test]
-#[ignore = "a long simulation: .ci/full"]
+#[ignore = "slow: .ci/full long"]
 fn a_million_tests_go_through_one_by_one() {
     go_through_one_by_one(1000);
 }

@@ -1,0 +1,32 @@
+# The environment that the scripts of this directory share. They source it in the root of the repository.
+# shellcheck shell=bash
+
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+# .ci/setup installs programs here, if the machine lacks them.
+tools=$target/ci-tools/run
+PATH=$PATH:$tools/bin
+
+export CARGO_TERM_COLOR=never
+# A snapshot that differs fails its test, and leaves no file.
+export INSTA_UPDATE=no
+# A machine of CI builds each crate once, and a panic names its line without debug info. Elsewhere, the settings stay
+# those of a plain `cargo test`, so that both share one build.
+if [ -n "${CI:-}" ]; then
+  export CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false
+fi
+
+has() { command -v "$1" >/dev/null; }
+
+# Prints the first words of a command, runs it, and prints its time.
+step() {
+  local before=$SECONDS status=0
+  printf '\n== %s\n' "${*:1:8}"
+  "$@" || status=$?
+  printf '== %s s\n' "$((SECONDS - before))"
+  return $status
+}
+
+# Installs packages of conda-forge into the directory $1.
+conda_install() {
+  micromamba create --quiet --yes --override-channels --channel conda-forge --prefix "$@"
+}

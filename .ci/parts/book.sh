@@ -1,0 +1,7 @@
+# All pages of the book, also those that need a real tree or a server.
+need_v8_trees
+need_test262
+need_built_node_tree
+need_buildgrid
+FLOTILLA_V8_TREES=${v8_trees[*]} FLOTILLA_TEST262=$test262 FLOTILLA_NODE_TREE=$node_tree \
+  cargo_test --test book -- --include-ignored

@@ -1,0 +1,2 @@
+# Many random trees with links to the outside.
+FLOTILLA_LINK_TREES=${FLOTILLA_LINK_TREES:-5000} cargo_test --test attacks -- --include-ignored links::

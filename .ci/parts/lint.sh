@@ -1,0 +1,20 @@
+# The checks of the code that .ci/run leaves out, because each builds it once more: the documentation, the fuzz targets,
+# other features and other systems.
+
+# With --examples, the dependencies have the features that they had for clippy, and are not checked again.
+RUSTDOCFLAGS="-D warnings" step cargo doc --workspace --no-deps --locked --quiet \
+  --lib --examples --bin runner --bin peerd --bin flotilla-simulator
+# In the same directory, most dependencies are there already.
+step cargo check --quiet --locked --manifest-path fuzz/Cargo.toml --target-dir "$target"
+step cargo clippy -p flotilla-os --features portable --locked -- -D warnings
+# The README's first command.
+step cargo run --locked --no-default-features -- --root tests/demo
+
+for system in aarch64-apple-darwin x86_64-pc-windows-gnu; do
+  if [ -d "$(rustc --print target-libdir --target $system)" ] || rustup target add $system; then
+    TARGET_CC=$PWD/.ci/no-cc TARGET_AR=$PWD/.ci/no-cc \
+      step cargo clippy --locked --bins --target $system --target-dir "$target/ci-ports" -- -D warnings
+  else
+    echo "skipped: lint: needs Rust's target $system"
+  fi
+done

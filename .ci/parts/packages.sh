@@ -1,0 +1,20 @@
+# Installs the packages of Debian that the tests and the other parts need.
+declare -A packages=(
+  [bwrap]=bubblewrap [cc]=gcc [chromium]=chromium [curl]=curl [eu-stack]=elfutils [fusermount3]=fuse3 [gdb]=gdb
+  [git]=git [ip]=iproute2 [jq]=jq [lldb]=lldb [munged]=munge [node]=nodejs [npm]=npm [openssl]=openssl [perl]=perl
+  [pkill]=procps [python3]=python3 [qemu-aarch64-static]=qemu-user-static [slurmctld]=slurm-wlm
+  [ssh-keygen]=openssh-client [sshd]=openssh-server [unshare]=util-linux [unzip]=unzip [wine]=wine
+  [x86_64-w64-mingw32-gcc]=gcc-mingw-w64-x86-64-win32
+)
+missing=()
+for program in "${!packages[@]}"; do
+  has "$program" || missing+=("${packages[$program]}")
+done
+python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
+if [ ${#missing[@]} -gt 0 ]; then
+  if [ "$(id -u)" != 0 ] || ! has apt-get; then
+    skip "root and apt-get, to install ${missing[*]}"
+  fi
+  apt-get update -qq
+  apt-get install -y -qq "${missing[@]}"
+fi
