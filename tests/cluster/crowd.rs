@@ -11,25 +11,34 @@ use crate::harness::{Cluster, Polls, usable};
 use crate::run::{Ran, open, options, peers};
 use support::Fixture;
 
-const PEERS: usize = 16;
+#[actix_rt::test]
+async fn six_peers_around_one_can_all_use_each_other() {
+    check_star(6).await;
+}
 
 #[actix_rt::test]
+#[ignore = "slow: .ci/full long"]
 async fn sixteen_peers_around_one_can_all_use_each_other() {
+    check_star(16).await;
+}
+
+/// Asserts that all of `size` daemons can use each other, if the first one and each other one trust each other.
+async fn check_star(size: usize) {
     let start = Instant::now();
-    // All daemons share one thread. With the quick heartbeats of the harness, their 120 links would
+    // All daemons share one thread. With the quick heartbeats of the harness, the 120 links of sixteen would
     // keep it busy with a thousand messages a second, and no link is lost here.
     let usual_timing = |_, settings: &mut Settings| settings.timing = Timing::default();
-    let cluster = Cluster::start_with(PEERS, usual_timing).await;
-    for peer in 1..PEERS {
+    let cluster = Cluster::start_with(size, usual_timing).await;
+    for peer in 1..size {
         cluster.befriend(0, peer).await;
     }
     let mut polls = Polls::new();
-    for who in 0..PEERS {
+    for who in 0..size {
         loop {
             let shown = cluster.shown(who).await.peers;
             let count = shown.iter().filter(|peer| usable(peer)).count();
-            if count == PEERS - 1 {
-                assert_eq!(shown.len(), PEERS - 1);
+            if count == size - 1 {
+                assert_eq!(shown.len(), size - 1);
                 break;
             }
             let why = || {
@@ -42,7 +51,7 @@ async fn sixteen_peers_around_one_can_all_use_each_other() {
         }
     }
     println!(
-        "{PEERS} peers use one another after {:.1} s",
+        "{size} peers use one another after {:.1} s",
         start.elapsed().as_secs_f64()
     );
     cluster.end().await;

@@ -161,9 +161,16 @@ pub async fn cluster_with_shells(peers: usize) -> Cluster {
     cluster
 }
 
-/// Asserts that runs over 1, 3 and 8 peers, and over 3 peers with one local job, have the results of a local run.
-async fn same_over(root: &Path, args: &[&str], tests: usize) {
-    let cluster = cluster_with_shells(9).await;
+/// Where the tests of a run go: the number of peers, and the number of local jobs.
+type Spread = (usize, usize);
+
+/// The spreads that are always tried. Each peer gets the tree and starts its own jobs, so many peers take long.
+const FEW_PEERS: [Spread; 2] = [(2, 0), (1, 1)];
+
+/// Asserts that a run with each of these spreads has the results of a local run.
+async fn same_over(spreads: &[Spread], root: &Path, args: &[&str], tests: usize) {
+    let most_peers = spreads.iter().map(|&(peers, _)| peers).max().unwrap();
+    let cluster = cluster_with_shells(1 + most_peers).await;
     let home = cluster.peers[0].home().path().to_owned();
     let args = || args.iter().map(OsString::from);
     let local = args()
@@ -171,7 +178,7 @@ async fn same_over(root: &Path, args: &[&str], tests: usize) {
         .collect();
     let (here, places) = told(root, home.clone(), local).await;
     assert_eq!(places, BTreeMap::from([("here".to_owned(), tests)]));
-    for (peers, jobs) in [(1, 0), (3, 0), (8, 0), (3, 1)] {
+    for &(peers, jobs) in spreads {
         let mut args: Vec<OsString> = args()
             .chain([format!("--local-jobs={jobs}").into()])
             .collect();
@@ -193,7 +200,11 @@ async fn same_over(root: &Path, args: &[&str], tests: usize) {
 }
 
 #[actix_rt::test]
-async fn the_demo_tree_is_the_same_on_one_three_and_eight_peers() {
+async fn the_demo_tree_is_the_same_on_peers() {
+    check_demo(&FEW_PEERS).await;
+}
+
+async fn check_demo(spreads: &[Spread]) {
     let root = support::repository("tests/demo");
     let text = Command::new(runner_path())
         .args([
@@ -211,16 +222,21 @@ async fn the_demo_tree_is_the_same_on_one_three_and_eight_peers() {
         .filter(|line| line.contains('/'))
         .count();
     // With the skipped tests, which fail.
-    same_over(&root, &["--run-skipped"], tests).await;
+    same_over(spreads, &root, &["--run-skipped"], tests).await;
 }
 
 #[actix_rt::test]
-async fn failing_crashing_hanging_and_flooding_tests_are_the_same_on_one_three_and_eight_peers() {
+async fn failing_crashing_hanging_and_flooding_tests_are_the_same_on_peers() {
+    check_failures(&FEW_PEERS).await;
+}
+
+async fn check_failures(spreads: &[Spread]) {
     let fixture = tree();
     fixture.file("test/message/message.status", "[]");
     fixture.file("test/message/differs.js", "pwd; echo same; echo \"$1\"\n");
     fixture.file("test/message/differs.out", "another place\nsame\n");
     same_over(
+        spreads,
         &fixture.root(),
         &[
             "-t3",
@@ -235,7 +251,11 @@ async fn failing_crashing_hanging_and_flooding_tests_are_the_same_on_one_three_a
 }
 
 #[actix_rt::test]
-async fn several_builds_and_repeats_are_the_same_on_one_three_and_eight_peers() {
+async fn several_builds_and_repeats_are_the_same_on_peers() {
+    check_builds_and_repeats(&FEW_PEERS).await;
+}
+
+async fn check_builds_and_repeats(spreads: &[Spread]) {
     let fixture = Fixture::new();
     std::fs::remove_dir_all(fixture.path("out")).unwrap();
     for build in ["release", "debug"] {
@@ -262,7 +282,16 @@ async fn several_builds_and_repeats_are_the_same_on_one_three_and_eight_peers() 
         "--stress=8",
         "--confirm-failures=off",
     ];
-    same_over(&fixture.root(), &args, 48).await;
+    same_over(spreads, &fixture.root(), &args, 48).await;
+}
+
+#[actix_rt::test]
+#[ignore = "slow: .ci/full long"]
+async fn all_results_are_the_same_on_one_three_and_eight_peers() {
+    let spreads = [(1, 0), (3, 0), (8, 0), (3, 1)];
+    check_demo(&spreads).await;
+    check_failures(&spreads).await;
+    check_builds_and_repeats(&spreads).await;
 }
 
 fn reruns(count: u32) -> Reruns {
