@@ -22,8 +22,6 @@
 #[cfg(test)]
 #[cfg(all(feature = "peerd", target_os = "linux"))]
 mod documents;
-#[cfg(target_os = "linux")]
-mod host;
 #[macro_use(notice)]
 extern crate flotilla_report;
 #[macro_use]

@@ -10,7 +10,7 @@ use std::time::Duration;
 use actix::{Actor, Addr};
 use flotilla_execution::executor::{ExecutorEvent, ExecutorEventKind};
 use flotilla_execution::pool::Setup;
-use flotilla_messages::{Cases, EventKind, Reporter, RunEnd, RunHeader};
+use flotilla_messages::{Cases, EventKind, Reporter, RunEnd};
 use flotilla_os::process::{Launcher, Orphans, RunId, keep_child_status, scratch};
 use flotilla_runtime::DeathWatch;
 use flotilla_scheduler::aggregator::{AggregatorMsg, ResultAggregator, VerdictPolicy};
@@ -170,7 +170,7 @@ fn start_parts(
 ) -> Result<RunParts, RunError> {
     let (scheduler, aggregator) = start_actors(options, Arc::clone(&cases), reporters, events)?;
     let watch = InputWatch::start(
-        options.watch.clone(),
+        options.engines.clone(),
         options.root.to_path_buf(),
         options.builtin.first().map(Into::into).unwrap_or_default(),
         Arc::clone(&cases),
@@ -226,10 +226,7 @@ fn start_actors(
     }
     let watch = DeathWatch::new("aggregator", events.clone());
     let aggregator = ResultAggregator::new(policy, all, reporters, watch).start();
-    let header = Box::new(RunHeader {
-        flaky_fails: options.flaky_fails,
-        ..std::mem::take(&mut options.header)
-    });
+    let header = Box::new(std::mem::take(&mut options.header));
     aggregator.do_send(AggregatorMsg::Event(EventKind::RunStarted(header)));
     for news in options.unusable_peers.drain(..) {
         aggregator.do_send(AggregatorMsg::Event(EventKind::Peer(news)));

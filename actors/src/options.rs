@@ -65,7 +65,7 @@ pub struct RunOptions {
     /// How the tests on this machine are confined, if they are.
     pub sandbox: Option<Box<dyn Sandbox>>,
     /// The engines that must not change under the run.
-    pub watch: WatchOptions,
+    pub engines: WatchOptions,
     /// The peers that may run tests as well.
     pub peers: Option<Box<dyn PeerSource>>,
     /// Known peers that cannot be used, with the reasons. Only for the reports.
@@ -99,7 +99,7 @@ impl RunOptions {
             keys: TypedKeys::default(),
             viewer: None,
             sandbox: None,
-            watch: WatchOptions::default(),
+            engines: WatchOptions::default(),
             peers: None,
             unusable_peers: Vec::new(),
             header: RunHeader::default(),

@@ -15,8 +15,8 @@ pub enum StopSource {
     Signals {
         /// Whether the run also ends, as by SIGINT, when nothing reads standard output anymore, if that is a pipe.
         with_reader: bool,
-        /// Called when the run handles the signals. Until then, whatever did so before goes on.
-        caught: Box<dyn FnOnce()>,
+        /// Returns the signal that came before the run began to listen, if one did. It stops the run like a later one.
+        earlier: Box<dyn FnOnce() -> Option<StopReason>>,
     },
     /// Any other sender.
     Channel(UnboundedReceiver<StopRequest>),
@@ -29,10 +29,12 @@ impl StopSource {
         match self {
             Self::Signals {
                 with_reader,
-                caught,
+                earlier,
             } => {
                 listen_to_signals(&run)?;
-                caught();
+                if let Some(signal) = earlier() {
+                    let _ = run.send(RunEvent::Stop(request_for(signal)));
+                }
                 if with_reader {
                     actix_rt::spawn(async move {
                         if let Ok(true) = reader_left().await {
@@ -61,14 +63,19 @@ fn listen_to_signals(run: &UnboundedSender<RunEvent>) -> io::Result<()> {
     let run = run.clone();
     actix_rt::spawn(async move {
         loop {
-            let request = match interrupts.next().await {
-                StopReason::Interrupted => StopRequest::Interrupt,
-                _ => StopRequest::Terminate,
-            };
+            let request = request_for(interrupts.next().await);
             if run.send(RunEvent::Stop(request)).is_err() {
                 return;
             }
         }
     });
     Ok(())
+}
+
+fn request_for(signal: StopReason) -> StopRequest {
+    if signal == StopReason::Interrupted {
+        StopRequest::Interrupt
+    } else {
+        StopRequest::Terminate
+    }
 }

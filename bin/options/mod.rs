@@ -41,8 +41,20 @@ pub struct Rule {
     pub append: bool,
     /// A table whose entries are set individually: `log.levels.trust`.
     pub table: bool,
+    /// The command line does not have it, only files and variables.
+    pub key_only: bool,
     /// Setting this option unsets these keys in the layers below.
     pub clears: &'static [&'static str],
+}
+
+impl Rule {
+    /// The usual rule: a value replaces that of the layer below.
+    pub const REPLACE: Self = Self {
+        append: false,
+        table: false,
+        key_only: false,
+        clears: &[],
+    };
 }
 
 /// One option.
@@ -91,7 +103,7 @@ pub fn all(items: &[Item]) -> Vec<Declared> {
 
 /// Declares a struct of options, one field for each. The doc comment of a field is the option's help. The brackets hold
 /// its class (`harmless`, `path`, `program`, `network`, `secret`; see [`Class`](crate::options::Class)), then, where
-/// needed, `append` or `table`, and `clears "key" ...` (see [`Rule`](crate::options::Rule)). In place of a class,
+/// needed, `append`, `table` or `key_only`, and `clears "key" ...` (see [`Rule`](crate::options::Rule)). In place of a class,
 /// `group` marks a nested struct of options and `none` a field that is not an option.
 ///
 /// The struct implements [`Declares`](crate::options::Declares). Derives and other attributes are passed on.
@@ -167,14 +179,15 @@ macro_rules! declared {
             help: $help,
         })
     };
-    (@rule) => { $crate::options::Rule { append: false, table: false, clears: &[] } };
-    (@rule append) => { $crate::options::Rule { append: true, table: false, clears: &[] } };
-    (@rule table) => { $crate::options::Rule { append: false, table: true, clears: &[] } };
-    (@rule clears $($key:literal)+) => { $crate::options::Rule { append: false, table: false, clears: &[$($key),+] } };
+    (@rule) => { $crate::options::Rule::REPLACE };
+    (@rule append) => { $crate::options::Rule { append: true, ..$crate::options::Rule::REPLACE } };
+    (@rule table) => { $crate::options::Rule { table: true, key_only: true, ..$crate::options::Rule::REPLACE } };
+    (@rule key_only) => { $crate::options::Rule { key_only: true, ..$crate::options::Rule::REPLACE } };
+    (@rule clears $($key:literal)+) => { $crate::options::Rule { clears: &[$($key),+], ..$crate::options::Rule::REPLACE } };
 }
 
 /// Names options by their fields, which the compiler checks, and gives their ids in clap:
-/// `option_ids!(Cli: root, settings.jobs)` is `&["root", "jobs"]`.
+/// `option_ids!(Args: tests, settings.jobs)` is `&["tests", "jobs"]`.
 macro_rules! option_ids {
     (@last $field:ident) => { stringify!($field) };
     (@last $group:ident $($rest:ident)+) => { option_ids!(@last $($rest)+) };

@@ -14,13 +14,13 @@ use flotilla_net::trust::identity::{ClaimError, HomeError};
 use flotilla_store::blobs::BlobError;
 use flotilla_store::workspace::WorkspaceError;
 
-use crate::host::HostError;
 use crate::manual::PagesError;
 use crate::options::ConfigError;
 use crate::peerd::control::LaunchError;
 use crate::peerd::logging::LogError;
 use crate::peerd::online::OnlineError;
 use crate::peerd::tail::TailError;
+use flotilla_net::host::HostError;
 
 /// How long an ending daemon waits for its links to close.
 pub const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -16,11 +16,11 @@ use flotilla_report::format::counted;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::timeout;
 
-use crate::host;
 use crate::peerd::error::CommandError;
 use crate::peerd::online::Online;
 use crate::peerd::peers::{refuses, trusts_me};
 use crate::peerd::{config, print};
+use flotilla_net::host;
 
 /// How often the daemon is asked for news.
 const POLL: Duration = Duration::from_millis(200);

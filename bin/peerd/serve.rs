@@ -13,13 +13,13 @@ use flotilla_os::host_name;
 use flotilla_sandbox::limits::{JobLimits, delegated_cgroup};
 use sd_notify::NotifyState;
 
-use crate::helper_process;
 use crate::peerd::cli::ServeArgs;
 use crate::peerd::config::{self, PeerdConfig};
 use crate::peerd::error::{CLOSE_TIMEOUT, CommandError, ServeError};
 use crate::peerd::logging::{Logs, Terminal};
 use crate::peerd::web::WebServer;
 use crate::peerd::{self, control};
+use flotilla_run::helper_commands;
 
 /// Runs the daemon until a signal or a command ends it.
 pub fn run(home: &Home, args: &ServeArgs, background: bool) -> Result<(), CommandError> {
@@ -131,7 +131,7 @@ fn work_settings(work: &config::Work) -> WorkSettings {
         .inspect(|_| log::info!("jobs are limited by cgroups"))
         .inspect_err(|error| log::info!("jobs are limited without cgroups: {error}"));
     let own = WorkSettings {
-        job_process: helper_process::job_process_command(),
+        job_process: helper_commands::job_process_command(),
         confine: work.confine.into(),
         network: work.network.into(),
         limits: JobLimits {
@@ -157,7 +157,7 @@ fn work_settings(work: &config::Work) -> WorkSettings {
     };
     match std::env::current_exe() {
         Ok(program) => WorkSettings {
-            builtin: helper_process::shell_command(&program),
+            builtin: helper_commands::shell_command(&program),
             ..own
         },
         Err(error) => {

@@ -1,97 +1,77 @@
 //! `runner`, the command that runs tests.
 //!
-//! A command line becomes a run in these steps, each with its folder:
+//! A command line becomes a run in these steps. Each folder imports only those above it:
 //!
-//! 1. `cli` parses the words; `config` merges them with the environment and `runner.toml` into settings.
-//! 2. `tree` finds the root, and has `flotilla-suites` open the tree with these settings.
-//! 3. `session` lists the selected tests or runs them: it connects the tree with the actors, the reporters, the history
-//!    and the record.
-//!
-//! [`commands`] has the subcommands, such as `why` and `runs`. `linux` has all that involves other machines or the
-//! sandbox; a local run needs none of it.
+//! 1. `args` declares the options, and [`main`] parses the command line. Nothing else does.
+//! 2. `config` merges the options with the environment and with `runner.toml`.
+//! 3. `resolve` makes a [`Request`](flotilla_run::Request) of them, which never changes.
+//! 4. `commands` has one file for each thing that can be done with it. The crate `flotilla-run` does the work.
 
-pub(crate) mod cli;
-pub mod commands;
-pub(crate) mod config;
-mod error;
-#[cfg_attr(not(target_os = "linux"), path = "without_linux.rs")]
-pub(crate) mod linux;
-mod session;
-mod tree;
+pub(crate) mod args;
+pub(crate) mod commands;
+mod config;
+mod resolve;
 
 use std::ffi::OsString;
 
+use clap::ArgMatches;
 use clap::error::ErrorKind;
-use clap::{CommandFactory, FromArgMatches};
-use cli::{Cli, rerun_command};
-use commands::help;
 use flotilla_messages::ExitCode;
 use flotilla_os::explain_thread_panics;
 use flotilla_os::stdio::keep_descriptors;
 use log::LevelFilter;
 
+use self::args::settings::Settings;
+use self::commands::{help, subcommand};
+use crate::options::{Declares, all};
 use crate::{helper_process, manual};
 
 /// Runs a command line, given without the program's name.
 pub fn main(words: Vec<OsString>) -> std::process::ExitCode {
     keep_descriptors();
     explain_thread_panics();
-    manual::answer_completion(commands::completion::command);
+    manual::answer_completion(|| commands::completion::with_completers(commands::whole()));
     helper_process::run(&words).unwrap_or_else(|| u8::from(run(&words)).into())
 }
 
 /// Runs a subcommand, or the tests.
 fn run(words: &[OsString]) -> ExitCode {
-    match commands::find(words, &std::env::current_dir().unwrap_or_default()) {
-        Ok(Some(words)) => commands::run(words),
-        Ok(None) => run_tests(words),
+    let environment = resolve::current_environment();
+    let (name, words) = match subcommand::find(words, &environment.here.clone().unwrap_or_default())
+    {
+        Ok(found) => found.unwrap_or(("run", words)),
         Err(error) => {
             notice!("runner: {error}");
-            ExitCode::Usage
+            return ExitCode::Usage;
         }
-    }
-}
-
-/// Runs the tests that these options and TESTS ask for.
-fn run_tests(words: &[OsString]) -> ExitCode {
-    let has = |option: &str| {
-        words
-            .iter()
-            .any(|word| word.as_encoded_bytes().starts_with(option.as_bytes()))
     };
-    match parse(words) {
-        Ok(cli) => {
+    match name {
+        // The words after `shell` are those of a script, and those after `help` need not be valid.
+        "shell" => return flotilla_shell::run(words).into(),
+        "help" => return commands::exit_code(help::main(words, commands::whole())),
+        _ => {}
+    }
+    match parse(name, words) {
+        Ok(matches) => {
             start_logging();
-            session::main(cli)
+            commands::run(name, &matches, &environment)
         }
-        // clap does not tell which of the three options has asked for help.
-        Err(error) if error.kind() == ErrorKind::DisplayHelp && !has("--help-") => {
-            let text = if has("--help") {
-                help::for_tree(words)
-            } else {
-                help::BRIEF.into()
-            };
-            if let Err(error) = commands::print(&text) {
-                log::debug!("cannot print the help: {error}");
-            }
-            ExitCode::Success
+        Err(error) if name == "run" && error.kind() == ErrorKind::DisplayHelp => {
+            help::of_run(words, &error)
         }
-        Err(error) => cli::with_tip(error).exit(),
+        Err(error) => args::help::with_tip(error, &all(Settings::OPTIONS)).exit(),
     }
 }
 
-/// Parses the options and TESTS of a run.
-fn parse(words: &[OsString]) -> Result<Cli, clap::Error> {
-    let mut command = Cli::command();
-    let program = std::env::args_os()
-        .next()
-        .unwrap_or_else(|| "runner".into());
-    let words = cli::joined(std::iter::once(&program).chain(words).cloned());
-    let mut matches = command.try_get_matches_from_mut(words)?;
-    let rerun = Some(rerun_command::command(program, &command, &matches));
-    let cli =
-        Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))?;
-    Ok(Cli { rerun, ..cli })
+/// Parses the words after the name of a subcommand.
+fn parse(name: &str, words: &[OsString]) -> Result<ArgMatches, clap::Error> {
+    let mut line = vec![OsString::from("runner")];
+    if name == "list" {
+        // With the option, clap refuses those that need a run.
+        line.push("--list".into());
+    }
+    line.extend(args::joined(words.iter().cloned()));
+    commands::command(name).try_get_matches_from(line)
 }
 
 /// Starts logging. Warns of an invalid level and ignores it.

@@ -3,7 +3,7 @@
 
 #![no_main]
 
-use flotilla::runner::commands::diff::{Difference, Results};
+use flotilla_report::diff::{Difference, Results};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|bytes: &[u8]| {

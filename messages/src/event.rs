@@ -11,6 +11,7 @@ use crate::diagnosis::Comparison;
 use crate::listing::Priority;
 use crate::name::TestName;
 use crate::outcome::{Outcome, Output, Verdict, Warmth};
+use crate::place::Place;
 use crate::reason::Reason;
 use crate::run::{Asked, RunEnd, RunHeader, RunStats, RunStatus, RunningTest, StopReason};
 
@@ -154,6 +155,9 @@ pub struct TestReport {
     pub outcome: Outcome,
     /// Whether the outcome was expected.
     pub as_expected: bool,
+    /// Whether the test was [flaky](Self::flaky), and that makes its run fail. The aggregator decides this, so that no
+    /// reporter has to know the policy.
+    pub fails_as_flaky: bool,
     /// The judge's explanation, or the reason why the test could not run.
     pub why: Option<String>,
     /// The unified diff between the expected file and the output, if the test has such a file and the outcome is
@@ -225,9 +229,9 @@ impl TestReport {
             .filter(|attempt| !attempt.as_expected)
     }
 
-    /// Whether the test makes its run fail, given [`RunHeader::flaky_fails`].
-    pub fn counts_as_failure(&self, flaky_fails: bool) -> bool {
-        !self.as_expected || (flaky_fails && self.flaky())
+    /// Whether the test makes its run fail.
+    pub fn counts_as_failure(&self) -> bool {
+        !self.as_expected || self.fails_as_flaky
     }
 
     /// Whether the test did not run, because it passed in an earlier run with the same inputs.
@@ -405,31 +409,6 @@ impl Why {
             Self::Alone => "alone",
             Self::Confirmation { .. } => "confirmation",
         }
-    }
-}
-
-/// Where a test ran.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Place {
-    /// On the runner's machine.
-    Local,
-    /// On the peer with this name.
-    Peer(String),
-}
-
-impl Place {
-    /// The peer's name, if it is a peer.
-    pub fn peer(&self) -> Option<&str> {
-        match self {
-            Self::Local => None,
-            Self::Peer(name) => Some(name),
-        }
-    }
-}
-
-impl fmt::Display for Place {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.peer().unwrap_or("this machine"))
     }
 }
 

@@ -77,6 +77,7 @@ impl TestReport {
             attempt: 1,
             times: Times::default(),
             refuted: None,
+            fails_as_flaky: false,
             changed: ChangedInputs::default(),
             earlier: Vec::new(),
         }

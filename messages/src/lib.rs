@@ -41,6 +41,7 @@ pub mod nearest;
 pub mod outcome;
 pub mod packet;
 pub mod pairing;
+mod place;
 pub mod port;
 pub mod progress;
 mod reason;
@@ -62,7 +63,7 @@ pub use confinement::Extent;
 pub use datagram::{Datagram, DatagramError, DatagramKind, Presence};
 pub use diagnosis::{Baseline, Comparison, Diagnosis, SourceExcerpt, Stacks};
 pub use event::{
-    ChangedInputs, Event, EventKind, OutputViewer, PeerNews, PeerPart, Place, Placement, PrintedTo,
+    ChangedInputs, Event, EventKind, OutputViewer, PeerNews, PeerPart, Placement, PrintedTo,
     Reporter, Shortcut, TestReport, Times, Why,
 };
 pub use exec_settings::ExecSettings;
@@ -80,6 +81,7 @@ pub use listing::{
 pub use name::TestName;
 pub use outcome::{Captured, Exit, LeftBehind, Memory, Outcome, Output, Verdict, Warmth};
 pub use pairing::{Label, MachineName};
+pub use place::Place;
 pub use progress::{Moment, Progress};
 pub use reason::{Reason, SourceLine};
 pub use recipe::{Part, Recipe, RecipeError};

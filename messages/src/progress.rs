@@ -230,6 +230,7 @@ impl Progress {
             counts.expected += 1;
             if report.flaky() {
                 counts.flaky += 1;
+                counts.flaky_failures += u64::from(report.fails_as_flaky);
                 let attempts = report
                     .attempts()
                     .map(|one| (one.outcome, one.place.clone()))

@@ -10,9 +10,9 @@ use std::time::{Duration, SystemTime};
 use serde::{Deserialize, Serialize};
 
 use crate::case::CaseId;
-use crate::event::Place;
 use crate::name::TestName;
 use crate::outcome::Outcome;
+use crate::place::Place;
 
 /// The header of a run: what it is about to do.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,8 +31,6 @@ pub struct RunHeader {
     pub unused_rules: Vec<String>,
     /// Why all tests run on this machine, if no peer can be asked.
     pub local_only: Option<String>,
-    /// Whether a flaky test makes the run fail, for reports that give each verdict at once.
-    pub flaky_fails: bool,
 }
 
 /// One build under test.
@@ -111,11 +109,26 @@ pub enum StopReason {
     Infrastructure,
     /// A file of an engine has other content than when the run began.
     EngineChanged,
+    /// `--rerun-failed` has found that no test failed. That is no fault.
+    NothingToRerun,
+    /// The time ran out before any test ended, in a run that only repeats an earlier one. That is no fault.
+    NoTimeLeft,
     /// An error came before the first test: [`RunEnd::cause`](crate::RunEnd::cause).
     CouldNotStart {
         /// The exit code for that error.
         exit_code: ExitCode,
     },
+}
+
+impl StopReason {
+    /// Returns the exit code of a command that ends because of this signal, without a conclusion of tests.
+    pub fn signal_exit_code(self) -> ExitCode {
+        if self == Self::Interrupted {
+            ExitCode::Interrupted
+        } else {
+            ExitCode::Terminated
+        }
+    }
 }
 
 /// Formats a few words for the summary and for reports: `stopped after 100 failures: --max-fail`.
@@ -133,6 +146,8 @@ impl fmt::Display for StopReason {
             Self::EngineChanged => "the engine has changed",
             Self::Broken => "the run was aborted",
             Self::Infrastructure => "infrastructure error",
+            Self::NothingToRerun => "none failed when they last ran",
+            Self::NoTimeLeft => "no time was left: --total-timeout-sec",
             Self::CouldNotStart { .. } => "the run could not start",
         })
     }
@@ -145,6 +160,8 @@ pub struct Counts {
     pub expected: u64,
     /// Those of `expected` that needed a rerun.
     pub flaky: u64,
+    /// Those of `flaky` that [make the run fail](crate::TestReport::fails_as_flaky).
+    pub flaky_failures: u64,
     /// Those of `expected` that failed, crashed or timed out, without the flaky ones.
     pub failed_as_expected: u64,
     /// Those of `expected` that skipped themselves ([`Outcome::Skip`]).
@@ -266,8 +283,6 @@ pub struct Summary {
     pub stopped: Option<StopReason>,
     /// The time from the run's start to its last verdict, or to its end if it ended early or without a verdict.
     pub elapsed: Duration,
-    /// Whether a flaky test makes the run fail (`--flaky fail`).
-    pub flaky_fails: bool,
     /// Whether the run fails if `--total-timeout-sec` cuts tests off. V8's own runner ignores them.
     pub timeout_fails: bool,
 }
@@ -317,7 +332,7 @@ pub struct RunEnd {
     pub peers: BTreeMap<String, PeerShare>,
     /// What broke the run off, if that is known.
     pub cause: Option<String>,
-    /// What the run left out of the selected tests.
+    /// What the run left out of the selected tests and of its reports.
     pub omissions: Vec<Omission>,
 }
 
@@ -344,11 +359,27 @@ impl RunEnd {
             listing_complete: stats.listing_complete,
             stopped: Some(StopReason::Broken),
             elapsed,
-            flaky_fails: false,
             timeout_fails: false,
         };
         Self {
             cause: Some(cause),
+            ..Self::new(summary)
+        }
+    }
+
+    /// The end of a run that stopped for this reason before its tests were listed. `cause` is the error, if there was one.
+    pub fn unstarted(stopped: StopReason, elapsed: Duration, cause: Option<String>) -> Self {
+        let summary = Summary {
+            counts: Counts::default(),
+            skipped: 0,
+            not_run: 0,
+            listing_complete: stopped == StopReason::NothingToRerun,
+            stopped: Some(stopped),
+            elapsed,
+            timeout_fails: false,
+        };
+        Self {
+            cause,
             ..Self::new(summary)
         }
     }
@@ -479,7 +510,8 @@ impl RunOutcome {
     }
 }
 
-/// Tests that were selected but never listed, such as those of a suite that is refused.
+/// What a run was asked for and lacks: tests that were never listed, such as those of a suite that is refused, or a report
+/// that could not be written.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Omission {
     /// What is left out, and why.
@@ -495,7 +527,7 @@ pub struct Conclusion {
     pub status: RunOutcome,
     /// The exit code of the process.
     ///
-    /// An incomplete run has 0 in one case: the total timeout ended it, and [`Summary::timeout_fails`] is not set.
+    /// An incomplete run has 0 only if the total timeout ended it, and [`Summary::timeout_fails`] is not set.
     pub exit_code: ExitCode,
     /// What counts against the engine: `2 tests failed`.
     pub failures: Vec<String>,
@@ -509,7 +541,8 @@ impl Conclusion {
         let failures = failures(summary);
         let mut gaps = Vec::from_iter(early_end(summary, cause));
         gaps.extend(omissions.iter().map(|omission| omission.reason.clone()));
-        if gaps.is_empty() && summary.counts.finished() == 0 {
+        let had_work = summary.stopped != Some(StopReason::NothingToRerun);
+        if gaps.is_empty() && had_work && summary.counts.finished() == 0 {
             gaps.push("no test ran".into());
         }
 
@@ -576,11 +609,13 @@ impl fmt::Display for Conclusion {
 
 fn failures(summary: &Summary) -> Vec<String> {
     let counts = &summary.counts;
-    let flaky = if summary.flaky_fails { counts.flaky } else { 0 };
     let kinds = [
         (counts.failed(), "failed"),
         (counts.passed_unexpectedly, "passed unexpectedly"),
-        (flaky, "needed a rerun, which counts as a failure"),
+        (
+            counts.flaky_failures,
+            "needed a rerun, which counts as a failure",
+        ),
     ];
     let phrase = |(count, what)| match count {
         0 => None,
@@ -594,6 +629,7 @@ fn failures(summary: &Summary) -> Vec<String> {
 fn early_end(summary: &Summary, cause: Option<&str>) -> Option<String> {
     match summary.stopped? {
         StopReason::TooManyFailures(_) | StopReason::TotalTimeout if !summary.is_partial() => None,
+        StopReason::NothingToRerun => None,
         StopReason::CouldNotStart { .. } if cause.is_some() => cause.map(String::from),
         _ => {
             let not_run = summary.not_run_text()?;
@@ -618,6 +654,7 @@ fn exit_code(summary: &Summary, has_failures: bool) -> ExitCode {
         Some(StopReason::TotalTimeout) if summary.timeout_fails && summary.is_partial() => {
             ExitCode::Failed
         }
+        Some(StopReason::NothingToRerun | StopReason::NoTimeLeft) => ExitCode::Success,
         _ if summary.counts.finished() == 0 => ExitCode::Usage,
         _ => ExitCode::Success,
     }
@@ -644,7 +681,6 @@ mod tests {
             listing_complete: true,
             stopped,
             elapsed: Duration::ZERO,
-            flaky_fails: false,
             timeout_fails: true,
         }
     }
@@ -697,13 +733,8 @@ mod tests {
         let mut flaky = summary(3, 0, None);
         flaky.counts.flaky = 1;
         assert_eq!(ended(flaky), (RunOutcome::Passed, 0));
-        assert_eq!(
-            ended(Summary {
-                flaky_fails: true,
-                ..flaky
-            }),
-            (RunOutcome::Failed, 1)
-        );
+        flaky.counts.flaky_failures = 1;
+        assert_eq!(ended(flaky), (RunOutcome::Failed, 1));
     }
 
     #[test]
@@ -744,8 +775,9 @@ mod tests {
             stopped in any_stop(),
             omitted in proptest::collection::vec(1..6_u8, 0..2),
         ) {
-            let mut summary = Summary { flaky_fails, timeout_fails, ..summary(expected, unexpected, stopped) };
+            let mut summary = Summary { timeout_fails, ..summary(expected, unexpected, stopped) };
             summary.counts.flaky = flaky.min(expected);
+            summary.counts.flaky_failures = if flaky_fails { summary.counts.flaky } else { 0 };
             summary.not_run = if stopped.is_some() { not_run } else { 0 };
             let omission = |code: u8| Omission { reason: "a suite".into(), exit_code: code.into() };
             let conclusion = Conclusion::new(&summary, None, &Vec::from_iter(omitted.into_iter().map(omission)));

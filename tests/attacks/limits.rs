@@ -55,7 +55,8 @@ fn a_test_that_ends_every_job_is_an_infrastructure_error_and_the_others_pass() {
     let [json, junit] = ["results.json", "junit.xml"].map(|name| reports.path().join(name));
     let mut runner = guest.runner();
     runner
-        .args(["--infra-retries=1", "--json-test-results"])
+        .env("FLOTILLA_RUNNER__INFRA_RETRIES", "1")
+        .arg("--json-test-results")
         .arg(&json)
         .arg("--junitout")
         .arg(&junit);

@@ -313,8 +313,7 @@ impl HostilePeer {
         .unwrap();
         let mut command =
             tree.command(&["--no-variants", "--local-jobs=0", "--total-timeout-sec=60"]);
-        command
-            .args(args)
+        support::add_words(&mut command, args)
             .arg(format!("--peer={}", port.address()))
             .env("FLOTILLA_HOME", own.path(""));
         command.env_remove("LD_LIBRARY_PATH");
@@ -384,12 +383,16 @@ async fn a_run_without_local_jobs_ends_although_its_peer_stalls() {
             credit,
             ..HostilePeer::default()
         }
-        .serve(&["--peer-timeout=1", "-t1"])
+        .serve(&["FLOTILLA_RUNNER__PEER_TIMEOUT=1", "-t1"])
     };
     let (never, closed, hoarding) =
         tokio::join!(stalling(None), stalling(Some(0)), stalling(Some(u32::MAX)));
     for ran in [never, closed, hoarding] {
-        says(&ran, 5, &["no usable peers", "(--peer-timeout)"]);
+        says(
+            &ran,
+            5,
+            &["no usable peers", "(peer-timeout in runner.toml)"],
+        );
     }
 }
 

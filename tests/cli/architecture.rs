@@ -21,14 +21,15 @@ const PORTABLE: [&str; 9] = [
 ];
 
 /// The parts of those folders that only Linux has.
-const LINUX_ONLY: [&str; 6] = [
+const LINUX_ONLY: [&str; 7] = [
     "actors/store/src/blobs",
     "actors/store/src/cleaning.rs",
     "actors/store/src/workspace",
     // This file starts the job process of the sandbox, among others.
     "bin/helper_process.rs",
     "bin/peerd",
-    "bin/runner/linux",
+    "bin/run/src/linux",
+    "bin/runner/commands/worker/serve.rs",
 ];
 
 fn root() -> &'static Path {
@@ -124,4 +125,69 @@ fn unsafe_code_is_forbidden_in_all_crates_but_one() {
     folders.push(".");
     folders.retain(|folder| manifest(folder)["lints"].get("workspace").is_none());
     assert_eq!(folders, ["os"]);
+}
+
+#[test]
+fn the_crate_that_runs_a_request_knows_no_option_and_no_loop_of_its_callers() {
+    let manifest = fs::read_to_string(root().join("bin/run/Cargo.toml")).unwrap();
+    let names: Vec<&str> = manifest
+        .lines()
+        .filter_map(|line| line.split(['.', ' ']).next())
+        .collect();
+    assert!(names.contains(&"serde") && !names.contains(&"clap") && !names.contains(&"toml"));
+    assert_eq!(
+        uses(
+            &["bin/run"],
+            &["watch", "until_fail", "until-fail", "env::var"],
+            &[]
+        ),
+        [""; 0]
+    );
+}
+
+#[test]
+fn options_settings_and_requests_are_never_lent_for_change() {
+    let words = ["&mut Args", "&mut Settings", "&mut Request"];
+    assert_eq!(uses(&["bin/run", "bin/runner"], &words, &[]), [""; 0]);
+}
+
+#[test]
+fn only_main_parses_a_command_line() {
+    let words = ["parse_from", "get_matches", "::parse()"];
+    assert_eq!(
+        uses(&["bin/run", "bin/runner"], &words, &["bin/runner/mod.rs"]),
+        [""; 0]
+    );
+}
+
+#[test]
+fn only_help_and_documents_read_a_heading() {
+    let allowed = ["bin/runner/args/help.rs", "bin/documents", "bin/manual.rs"];
+    assert_eq!(uses(&["bin"], &["get_help_heading"], &allowed), [""; 0]);
+}
+
+#[test]
+fn the_modules_between_the_command_line_and_a_run_import_each_other_in_one_direction() {
+    for (folder, prefix) in [
+        ("bin/run/src", "crate::"),
+        ("bin/run/src/outputs", "crate::outputs::"),
+        ("bin/run/src/plan", "crate::plan::"),
+        ("bin/run/src/run", "crate::run::"),
+        ("bin/runner", "crate::runner::"),
+        ("bin/runner/commands", "crate::runner::commands::"),
+        ("bin/runner/resolve", "crate::runner::resolve::"),
+    ] {
+        assert_eq!(
+            import_cycles(&root().join(folder), prefix),
+            [""; 0],
+            "{folder}"
+        );
+    }
+}
+
+#[test]
+fn events_and_the_results_of_runs_do_not_import_each_other() {
+    let mut cycles = import_cycles(&root().join("messages/src"), "crate::");
+    cycles.retain(|cycle| cycle.contains("event") && cycle.contains("run"));
+    assert_eq!(cycles, [""; 0]);
 }

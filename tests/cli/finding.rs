@@ -146,11 +146,11 @@ fn a_source_that_cannot_be_read_whole_fails_alone_and_at_once() {
 fn a_list_that_does_not_end_is_an_error_within_its_limit() {
     let tree = listed_by("echo one; trap '' TERM; while :; do sleep 100; done");
     says(
-        &tree.run(&["own", "--list-timeout=4"]),
+        &tree.run(&["own", "FLOTILLA_RUNNER__LIST_TIMEOUT=4"]),
         5,
         &[
             "the suite 'own'",
-            "it did not finish within 4 s (--list-timeout)",
+            "it did not finish within 4 s (list-timeout in runner.toml)",
             "stdout: one",
         ],
     );

@@ -48,7 +48,7 @@ fn no_key_is_read_without_an_input_handler() {
     let mut child = terminal.start(
         &[],
         shell,
-        &tree.command(&["--no-network", "--no-input-handler"]),
+        &tree.command(&["--no-network", "FLOTILLA_RUNNER__NO_INPUT_HANDLER=true"]),
     );
     terminal.until("the test runs", |_| tree.path("runs").exists());
     assert!(terminal.is_untouched());
@@ -149,8 +149,11 @@ fn a_debugger_runs_exactly_one_test() {
     let ran = tree.run(&["--debugger", "false"]);
     assert_eq!(ran.code(), Some(2), "{}", ran.all());
     let text = "--debugger runs a single test, but 2 are selected:\n  mjsunit/a (default)\n  mjsunit/b (default)\n\
-                Select one by its name: runner 'mjsunit/a (default)' --debugger ...";
-    assert!(ran.stderr().contains(text), "{}", ran.all());
+                Select one by its name: ";
+    let stderr = ran.stderr();
+    let (_, command) = stderr.split_once(text).expect(&stderr);
+    let pasted = support::Ran(tree.shell(command));
+    support::says(&pasted, 0, &["mjsunit/a (default) ran in the debugger"]);
     let ran = tree.run(&[
         "--debugger",
         "no-such-debugger --args",

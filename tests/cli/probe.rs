@@ -58,7 +58,11 @@ fn nothing_passes_on_a_shell_that_cannot_tell_a_failure() {
     ] {
         let tree = with_shell(checkout(), script);
         let limit = if script.contains("sleep") { "1" } else { "60" };
-        let ran = tree.subcommand(&["--shell", "./myjs", "--list-timeout", limit]);
+        let ran = tree.subcommand(&[
+            "--shell",
+            "./myjs",
+            &format!("FLOTILLA_RUNNER__LIST_TIMEOUT={limit}"),
+        ]);
         says(&ran, 5, &["cannot run test262 on ", reason]);
         assert!(!ran.stdout().contains("passed"), "{}", ran.all());
     }

@@ -158,7 +158,7 @@ fn the_page_needs_no_history_is_checked_first_and_replaces_an_old_one() {
     let tree = Fixture::with(&[("a", ": >ran")]);
     says(
         &tree.subcommand(&["--html=nowhere/page.html"]),
-        2,
+        5,
         &["nowhere/page.html"],
     );
     assert!(!tree.path("ran").exists());

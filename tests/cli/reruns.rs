@@ -240,7 +240,7 @@ fn flakiness_results_and_completion_have_each_test_once() {
         ]
     );
     let nowhere = run(&tree, &["--ci-test-completion=/no/such/directory/file"]);
-    assert_eq!(nowhere.code(), Some(2), "{}", nowhere.all());
+    assert_eq!(nowhere.code(), Some(5), "{}", nowhere.all());
     assert!(
         nowhere
             .stderr()

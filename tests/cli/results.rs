@@ -280,7 +280,7 @@ fn the_schedule_has_a_line_for_each_run() {
     ];
     assert_eq!(lines, wanted, "{}", ran.all());
     let nowhere = tree.run(&["--log-test-schedule=/no/such/file"]);
-    assert_eq!(nowhere.code(), Some(2), "{}", nowhere.all());
+    assert_eq!(nowhere.code(), Some(5), "{}", nowhere.all());
 }
 
 #[cfg(target_os = "linux")]

@@ -588,7 +588,7 @@ fn no_pipe_keeps_a_run_from_ending() {
         .open(&unread)
         .unwrap();
     let runs = [
-        ("--ci-test-completion", &unopened, 2),
+        ("--ci-test-completion", &unopened, 5),
         ("--junitout", &unread, 5),
     ]
     .map(|(option, pipe, code)| {

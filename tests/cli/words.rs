@@ -118,7 +118,7 @@ fn subcommands_without_arguments_do_the_obvious_thing() {
             "mjsunit/map (default): PASS (2 runs)",
         ),
         ("why", "mjsunit/array-join (default): FAIL"),
-        ("why sort", "--no-variants, as in the run"),
+        ("why sort", "--variants default, as in the run"),
         ("diff", "ailing"),
         ("runs report", "wrote run-2.html"),
         ("runs trace 1", "wrote run-1.trace.json"),

@@ -94,7 +94,7 @@ fn every_report_marks_the_verdicts_of_a_changed_engine_that_is_allowed() {
     let ran = in_order(
         &fixture,
         &[
-            "--changing-inputs=allow",
+            "FLOTILLA_RUNNER__CHANGING_INPUTS=allow",
             "-pverbose",
             "--json-test-results",
             &json,
@@ -137,7 +137,10 @@ fn every_report_marks_the_verdicts_of_a_changed_engine_that_is_allowed() {
 
 #[test]
 fn a_changed_engine_rewrites_no_expected_file() {
-    for policy in ["--changing-inputs=stop", "--changing-inputs=allow"] {
+    for policy in [
+        "FLOTILLA_RUNNER__CHANGING_INPUTS=stop",
+        "FLOTILLA_RUNNER__CHANGING_INPUTS=allow",
+    ] {
         let fixture = Fixture::new();
         fixture.file("test/message/message.status", "[]");
         fixture.file("test/message/a.js", format!("echo new; {REBUILD}"));

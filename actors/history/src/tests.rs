@@ -93,7 +93,6 @@ fn run(path: &Path, noted: &[NewVerdict]) -> Vec<String> {
         listing_complete: true,
         stopped: None,
         elapsed: Duration::ZERO,
-        flaky_fails: false,
         timeout_fails: false,
     };
     let end = flotilla_messages::RunEnd::new(summary);

@@ -1,10 +1,10 @@
 //! The thread of a run that reads and writes its history, and the reporter that feeds it.
 
-use std::cell::Cell;
 use std::collections::HashMap;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 
@@ -52,7 +52,7 @@ pub struct HistoryWriter {
     /// Gets the notices of the thread when it has written all verdicts.
     notices: Receiver<Vec<String>>,
     /// True if any verdict was recorded, so that the file must be written.
-    noted: Rc<Cell<bool>>,
+    noted: Arc<AtomicBool>,
 }
 
 impl HistoryWriter {
@@ -81,7 +81,7 @@ impl HistoryWriter {
             known,
             requests,
             notices,
-            noted: Rc::default(),
+            noted: Arc::default(),
         })
     }
 
@@ -97,7 +97,7 @@ impl HistoryWriter {
             shared_name: Box::new(shared_name),
             requests: self.requests.clone(),
             known: self.known.clone(),
-            any: Rc::clone(&self.noted),
+            any: Arc::clone(&self.noted),
             noted: Vec::new(),
             unrun: Box::new(|_| None),
             since: None,
@@ -113,7 +113,7 @@ impl HistoryWriter {
         self.known.stop_reading();
         // This fails only if the thread has died; then there is nothing to wait for.
         let _ = self.requests.send(WriterRequest::End);
-        if !self.noted.get() {
+        if !self.noted.load(Ordering::Relaxed) {
             return self.notices.recv_timeout(NOTHING_NOTED).unwrap_or_default();
         }
         match self.notices.recv_timeout(patience) {
@@ -138,7 +138,7 @@ pub struct Recorder {
     shared_name: Box<dyn Fn(&TestName) -> TestName>,
     requests: Sender<WriterRequest>,
     known: KnownResults,
-    any: Rc<Cell<bool>>,
+    any: Arc<AtomicBool>,
     noted: Vec<Noted>,
     unrun: Box<FindUnrun>,
     /// When the first verdict of the batch was recorded, since the run's start.
@@ -186,7 +186,7 @@ impl Reporter for Recorder {
             EventKind::Finished(report) if report.has_warmth(Warmth::Warm) => {}
             EventKind::Finished(report) => {
                 self.all += 1;
-                self.any.set(true);
+                self.any.store(true, Ordering::Relaxed);
                 let verdict =
                     NewVerdict::from_report(report, (self.shared_name)(&report.name).variation());
                 let case = report
@@ -205,7 +205,7 @@ impl Reporter for Recorder {
                 self.known.stop_reading();
                 self.flush();
                 if let Some(list) = (self.unrun)(end) {
-                    self.any.set(true);
+                    self.any.store(true, Ordering::Relaxed);
                     let _ = self.requests.send(WriterRequest::NoteUnrun(list));
                 }
             }

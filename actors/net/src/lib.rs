@@ -22,6 +22,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
 pub mod discovery;
+pub mod host;
 pub mod link;
 pub mod membership;
 pub mod pilot;

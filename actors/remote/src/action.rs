@@ -360,7 +360,7 @@ fn action_failed(mut why: String) -> RemoteError {
     if why.contains(&format!("/{RUNNER}")) || why.contains(wrapper::OPTION) {
         why.push_str(
             "; this build of runner does not run on the workers, whose C library may be older or missing: pass one that \
-             does, such as a static one, with --worker-binaries",
+             does, such as a static one, with launch.worker-binaries in runner.toml",
         );
     }
     RemoteError::Failed(why)

@@ -60,7 +60,7 @@ pub struct RemoteSettings {
     pub digests: Option<PathBuf>,
     /// The command of the built-in shell. Its program is this one, which is also the [`wrapper`] of each action.
     pub builtin: Vec<OsString>,
-    /// The directory with builds of this program that take precedence over it (`--worker-binaries`).
+    /// The directory with builds of this program that take precedence over it (`launch.worker-binaries`).
     pub binaries: Option<PathBuf>,
 }
 

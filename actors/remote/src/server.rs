@@ -207,7 +207,7 @@ impl Server {
             if done {
                 return Ok(result);
             }
-            // Proxies end streams at any time. A server that answers is there, and --peer-timeout limits the wait for it.
+            // Proxies end streams at any time. A server that answers is there, and peer-timeout limits the wait for it.
             *backoff = Backoff::default();
             watch.name.replace(Some(name));
             let metadata =

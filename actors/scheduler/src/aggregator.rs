@@ -418,7 +418,6 @@ mod tests {
             listing_complete: true,
             stopped: None,
             elapsed: Duration::ZERO,
-            flaky_fails: false,
             timeout_fails: false,
         };
         reporters.event(&event_of(EventKind::RunFinished(Box::new(RunEnd::new(

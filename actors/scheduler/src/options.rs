@@ -65,7 +65,7 @@ impl ConfirmFailures {
     }
 }
 
-/// The default number of attempts on its own for a test that is suspected of killing executors (`--infra-retries`).
+/// The default number of attempts on its own for a test that is suspected of killing executors (`infra-retries`).
 pub const INFRA_RETRIES: u32 = 3;
 
 /// How often tests with unexpected outcomes run again, and for how many tests.

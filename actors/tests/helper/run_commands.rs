@@ -82,7 +82,7 @@ fn work(mut args: impl Iterator<Item = String>) -> Result<u8, Error> {
     });
     let stop = StopSource::Signals {
         with_reader: false,
-        caught: Box::new(|| ()),
+        earlier: Box::new(|| None),
     };
     let run = drive(
         options,

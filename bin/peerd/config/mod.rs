@@ -16,8 +16,8 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 use toml::Table;
 
-use crate::host;
 use crate::options::{ConfigError, SettingError, SettingKey, all, environment, lay, read};
+use flotilla_net::host;
 
 pub use settings::{Log, Settings, Web, Work};
 

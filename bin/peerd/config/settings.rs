@@ -15,8 +15,8 @@ use log::LevelFilter;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::host;
 use crate::options::{Declares, Entries, Section};
+use flotilla_net::host;
 
 /// All sections of `peerd.toml`.
 pub const SECTIONS: &[Section] = &[

@@ -20,11 +20,11 @@ use flotilla_report::terminal::is_capable;
 use flotilla_sandbox::confine::is_installed;
 
 use super::page;
-use crate::host;
 use crate::peerd::cli::WebArgs;
 use crate::peerd::error::{CommandError, MIN_TOKEN_CHARS, ServeError};
 use crate::peerd::online::{Online, OnlineError};
 use crate::peerd::{config, print};
+use flotilla_net::host;
 
 /// How long the URL of a login is valid.
 const LOGIN_TIME: Duration = Duration::from_secs(5 * 60);

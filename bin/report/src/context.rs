@@ -48,6 +48,8 @@ pub struct Context {
     pub failed_files: FailedFiles,
     /// The command words that run tests of this tree again, with the same engine; the tests' names are appended.
     pub again: Vec<OsString>,
+    /// The variables with settings that belong before these words.
+    pub again_env: BTreeMap<String, String>,
     /// What chose the tests, apart from the shard: [`RunInfo::selection`].
     pub selection: String,
     /// The shard that the run executes, from 0, and the number of shards.
@@ -70,6 +72,7 @@ impl Context {
             builtin_argv: self.builtin.iter().map(text_of).collect(),
             compiled_dir: self.kept.as_ref().map(text_of),
             again_argv: self.again.iter().map(text_of).collect(),
+            again_env: self.again_env.clone(),
             shard: (count > 1).then_some(ShardForm {
                 number: index + 1,
                 count,
@@ -100,6 +103,7 @@ impl Context {
             selection: info.selection.clone(),
             project: info.project.clone(),
             again: words(&info.again_argv),
+            again_env: info.again_env.clone(),
             shard: info.shard.as_ref().map_or((0, 1), |shard| {
                 (shard.number.saturating_sub(1), shard.count)
             }),
@@ -154,7 +158,7 @@ impl Context {
         }
         let name = self.typed_name(&case.name);
         let argv = [&self.again[..], &[name.into()]].concat();
-        shell_words::call(self.system(), &argv)
+        shell_words::command(self.system(), &self.again_env, &[], &argv)
     }
 
     /// Returns the word that selects this test on a command line.

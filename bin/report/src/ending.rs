@@ -258,13 +258,12 @@ impl Reporter for Ending {
 fn notes(summary: &Summary) -> Vec<String> {
     let Summary {
         counts,
-        flaky_fails,
         timeout_fails,
         stopped,
         ..
     } = summary;
     let mut notes = Vec::new();
-    if *flaky_fails && counts.flaky > 0 && counts.unexpected == 0 {
+    if counts.flaky_failures > 0 && counts.unexpected == 0 {
         notes.push("Flaky tests count as failures (unless --flaky=pass is given).".to_owned());
     }
     if *stopped == Some(StopReason::TotalTimeout) && summary.is_partial() && !timeout_fails {
@@ -465,7 +464,6 @@ mod tests {
             listing_complete: true,
             stopped: None,
             elapsed: Duration::from_millis(470),
-            flaky_fails: false,
             timeout_fails: true,
         }
     }
@@ -498,11 +496,11 @@ mod tests {
         let flaky = Counts {
             expected: 5,
             flaky: 2,
+            flaky_failures: 2,
             ..Counts::default()
         };
         let summary = Summary {
             counts: flaky,
-            flaky_fails: true,
             ..green()
         };
         assert_eq!(
@@ -538,7 +536,6 @@ mod tests {
             listing_complete: true,
             stopped: None,
             elapsed: Duration::from_millis(470),
-            flaky_fails: false,
             timeout_fails: true,
         }
     }
@@ -645,7 +642,6 @@ mod tests {
             listing_complete: true,
             stopped: None,
             elapsed: Duration::ZERO,
-            flaky_fails: false,
             timeout_fails: false,
         })
     }

@@ -11,7 +11,7 @@ use crate::context::Context;
 use crate::failed_tests::FailedTests;
 use crate::files::{AddedReport, ReportFiles};
 use crate::format::sentence;
-use crate::printable::{is_in_github_actions, printable};
+use crate::printable::printable;
 use crate::{ending, failure};
 
 /// The number of annotations of errors that GitHub shows for each step.
@@ -28,21 +28,6 @@ pub struct GithubStep {
     pub summary: Option<PathBuf>,
     /// The directory of the repository (`GITHUB_WORKSPACE`). Annotations name files relative to it.
     pub workspace: Option<PathBuf>,
-}
-
-impl GithubStep {
-    /// Returns the data of the current step; `None` outside of GitHub Actions.
-    pub fn current() -> Option<Self> {
-        let path = |name| {
-            std::env::var_os(name)
-                .filter(|value| !value.is_empty())
-                .map(PathBuf::from)
-        };
-        is_in_github_actions().then(|| Self {
-            summary: path("GITHUB_STEP_SUMMARY"),
-            workspace: path("GITHUB_WORKSPACE"),
-        })
-    }
 }
 
 /// A reporter that prints annotations and writes the summary at the run's end.

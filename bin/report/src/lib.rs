@@ -11,7 +11,7 @@
 //! - [`Json`], [`Junit`] and the other reports for programs take their files from [`ReportFiles`], which checks them
 //!   before the run and knows afterwards whether all were written.
 //! - [`record`] turns events into the lines of an event log, keeps logs as records, and turns them into events again.
-//! - [`why`], [`HtmlReport`] and [`trace`] explain a run that is over.
+//! - [`why`], [`diff`], [`page_of`] and [`trace_of`] explain a run that is over.
 //!
 //! What tests print is not trusted: it passes through [`printable`] before it reaches a terminal.
 
@@ -25,10 +25,12 @@
 #[macro_use]
 pub mod printable;
 
+mod choices;
 mod compiled;
 mod conformance;
 mod console;
 mod context;
+pub mod diff;
 mod echo;
 mod ending;
 mod failed_tests;
@@ -48,6 +50,7 @@ mod tests;
 mod timeline;
 pub mod why;
 
+pub use choices::{ProgressStyle, ShowOutput};
 pub use compiled::{FailedFiles, Keep};
 pub use conformance::{Conformance, Scorer};
 pub use console::Console;
@@ -62,12 +65,11 @@ pub use files::v8_logs::{Completion, Flakiness, Schedule, SystemMemory};
 pub use files::{ReportError, ReportFile, ReportFiles, is_protected, refuse_links};
 pub use github::{Github, GithubStep};
 pub use header::{Header, name_part, overview, random_order};
-pub use html::{AboutRun, HtmlReport, PageChange, PageChanges};
+pub use html::from_record::{page_of, run_title, trace_of};
 pub use repeats::Repeats;
 pub use slowest::{CUTOFF, Times};
 pub use styles::Plain;
 pub use styles::bar::Bar;
 pub use styles::tap::Tap;
 pub use styles::v8::{Compact, Dots, Stream, Verbose};
-pub use timeline::{Timeline, trace};
 pub use why::trail::Explain;

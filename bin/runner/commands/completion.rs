@@ -7,21 +7,22 @@ use clap::{Command, ValueEnum};
 use clap_complete::engine::{
     ArgValueCompleter, CompletionCandidate, PathCompleter, ValueCompleter,
 };
-use flotilla_suites::{Host, Options, Tree, Wanted};
+use flotilla_run::plan::TreeSetup;
+use flotilla_suites::{Host, Options, Shell, Tree, Wanted};
 
 use super::history::HistoryView;
-use super::{value, whole};
-use crate::runner::cli::Cli;
-use crate::runner::tree;
+use crate::runner::args::tree::TreeArgs;
+use crate::runner::args::{Args, value_among};
+use crate::runner::resolve::{Mode, current_environment, resolve};
 
-/// Returns the whole command line, with completers for the values that the tree knows.
-pub fn command() -> Command {
-    with_completers(whole()).mut_subcommand("history", |history| {
+/// Adds completers for the values that the tree knows to the whole command line.
+pub fn with_completers(whole: Command) -> Command {
+    with_common_completers(whole).mut_subcommand("history", |history| {
         history.mut_arg("tests", |arg| arg.add(completer(views_and_tests, true)))
     })
 }
 
-fn with_completers(command: Command) -> Command {
+fn with_common_completers(command: Command) -> Command {
     let command = command.mut_args(|arg| match arg.get_id().as_str() {
         "tests" | "exclude" => arg.add(completer(tests, true)),
         "shell" | "program" if arg.get_long().is_some() || arg.get_id() == "program" => {
@@ -34,7 +35,7 @@ fn with_completers(command: Command) -> Command {
         )),
         _ => arg,
     });
-    command.mut_subcommands(with_completers)
+    command.mut_subcommands(with_common_completers)
 }
 
 /// Returns a completer that offers those `names` that begin with what is typed; if none does and the value `may_be_path`,
@@ -53,19 +54,35 @@ fn completer(names: fn(&str) -> Option<BTreeSet<String>>, may_be_path: bool) -> 
 
 /// Returns the options of the tree that the command line is about.
 fn options() -> Option<Options> {
-    let words = Vec::from_iter(std::env::args_os().skip_while(|word| word != "--").skip(1));
-    let mut cli = Cli {
-        root: value("--root", &words).map(Into::into),
-        ..Cli::plain()
+    let environment = current_environment();
+    let words: Vec<_> = environment
+        .argv
+        .iter()
+        .skip_while(|word| *word != "--")
+        .skip(1)
+        .cloned()
+        .collect();
+    let tree = TreeArgs {
+        root: value_among(&words, "--root").map(Into::into),
+        ..TreeArgs::default()
     };
-    let (root, mut settings) = tree::enter(&mut cli, &|_| ()).ok()?;
-    // The names do not depend on the engine, which would have to be probed.
-    settings.shell = None;
-    settings.host = None;
+    let request = resolve(
+        &Args {
+            tree,
+            ..Args::default()
+        },
+        &Mode::Inquiry,
+        &environment,
+        &|_| (),
+    )
+    .ok()?;
     Some(Options {
         lists: true,
         untrusted: true,
-        ..tree::options(&root, &settings, Vec::new())
+        // The names do not depend on the engine, which would have to be probed.
+        shell: Shell::FromTree,
+        host: None,
+        ..TreeSetup::new(&request).ok()?.options
     })
 }
 

@@ -1,24 +1,24 @@
 //! `runner history`: shows the history of earlier runs. It only reads the file, so that no run has to wait.
 
 use std::collections::BTreeSet;
-use std::ffi::OsString;
 
 use chrono::{DateTime, Local, SecondsFormat, Utc};
-use clap::{Command, CommandFactory, Parser, ValueEnum};
+use clap::{ArgMatches, Command, CommandFactory, Parser, ValueEnum};
 use flotilla_history::{HistoryReader, KeptTest, Record};
-use flotilla_messages::Outcome;
 use flotilla_messages::name::typed;
+use flotilla_messages::{ExitCode, Outcome};
 use flotilla_report::format::counted;
+use flotilla_run::plan::{PrintedNames, TreeSetup};
+use flotilla_run::request::{Environment, IdParts, Selection, TestList};
+use flotilla_run::{PlanError, Request, history};
 use flotilla_suites::{Options, Wanted};
 use serde::Serialize;
 
-use super::{CommandError, from_matches, print, showing_only};
-use crate::runner::cli::Cli;
-use crate::runner::cli::selection::PrintedNames;
-use crate::runner::config::settings::Settings;
-use crate::runner::error::AppError;
-use crate::runner::session::history::{self, IdParts};
-use crate::runner::{config, tree};
+use super::error::CommandError;
+use super::output::print;
+use crate::runner::args::help::showing_only;
+use crate::runner::args::{Args, from_matches};
+use crate::runner::resolve::{Mode, resolve, tell};
 
 options! {
     /// The options of `runner history`.
@@ -33,7 +33,7 @@ options! {
         n: usize,
 
         [group] #[command(flatten)]
-        run: Cli,
+        run: Args,
     }
 }
 
@@ -47,7 +47,7 @@ pub(super) enum HistoryView {
 
 /// The options that `--help` shows: those that choose a tree and a configuration. A run's other options are accepted,
 /// but hidden.
-const VISIBLE: &[&str] = option_ids!(HistoryCommand: json, n, run.tests, run.root, run.no_config,
+const VISIBLE: &[&str] = option_ids!(HistoryCommand: json, n, run.tests, run.tree.root, run.tree.no_config,
     run.builds.arch_and_mode, run.settings.outdir, run.settings.arch, run.settings.mode, run.settings.test_root,
     run.settings.shell, run.settings.shell_dir, run.settings.isolates, run.settings.gc_stress,
     run.settings.extra_flags, run.settings.command_prefix);
@@ -73,9 +73,9 @@ pub fn command() -> Command {
         )
 }
 
-/// Runs the command; the first of `words` is `history`.
-pub fn main(words: Vec<OsString>) -> Result<(), CommandError> {
-    let HistoryCommand { json, n, mut run } = from_matches(&command().get_matches_from(words));
+/// Runs the command. Returns the exit code.
+pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode, CommandError> {
+    let HistoryCommand { json, n, mut run } = from_matches(matches);
     let named = run
         .tests
         .first()
@@ -86,30 +86,21 @@ pub fn main(words: Vec<OsString>) -> Result<(), CommandError> {
         None if json => vec![HistoryView::Slowest],
         None => HistoryView::value_variants().to_vec(),
     };
-    if run.choosing.narrows() {
+    let request = resolve(&run, &Mode::Inquiry, environment, &tell)?;
+    if request.selection.is_narrowed() {
         return Err(CommandError::Narrowed);
     }
-    run.add_listed_tests().map_err(AppError::from)?;
-    let chooses = chooses(&run);
-    let (root, settings) = tree::enter(&mut run, &config::tell)?;
-    // Opened without tests: the requested ones may no longer be in the tree.
-    let options = Options {
-        build_with: run.made.variables(),
-        may_be_part: tree::may_be_part(&run),
-        ..tree::options(&root, &settings, Vec::new())
-    };
-    let choices = run
-        .builds
-        .choose(&settings, &root)
-        .map_err(AppError::from)?;
-    let descriptions = tree::describe(&choices, &options)?;
-    let file = history::place(&descriptions, &root);
+    let tests = selectors(&request.selection)?;
+    // The suites are not read: the requested tests may no longer be in the tree.
+    let setup = TreeSetup::new(&request)?;
+    let descriptions = setup.describe()?;
+    let file = history::place(&descriptions, &setup.root, &request);
     let file = file.ok_or_else(|| CommandError::NoHistory("this machine".into()))?;
     let reader = HistoryReader::open(&file)?
         .ok_or_else(|| CommandError::NoHistory(file.display().to_string()))?;
     let mut known = reader.configurations()?;
-    if chooses {
-        let wanted = history::configuration(&descriptions, &settings);
+    if chooses_configuration(&run, &request) {
+        let wanted = history::configuration(&descriptions, &request);
         if !known.contains(&wanted) {
             let known = if known.is_empty() {
                 "none".into()
@@ -120,10 +111,12 @@ pub fn main(words: Vec<OsString>) -> Result<(), CommandError> {
         }
         known.retain(|name| *name == wanted);
     }
-    let tests = tree::texts("TESTS", &run.tests)?;
     let printed_names = PrintedNames::new(&tests);
     let tests = PrintedNames::selectors(&tests);
-    let wanted = Wanted::read(&Options { tests, ..options }).map_err(AppError::from)?;
+    let wanted = Wanted::read(&Options {
+        tests,
+        ..setup.options
+    })?;
     let mut matched = BTreeSet::new();
     let mut all = Vec::new();
     for configuration in known {
@@ -150,27 +143,50 @@ pub fn main(words: Vec<OsString>) -> Result<(), CommandError> {
         .collect();
     printed_names.retain_unmatched(&mut unknown, |text| text);
     if !unknown.is_empty() {
-        return Err(CommandError::NoTests(unknown.join(", ")));
+        return Err(CommandError::NoMatch(format!(
+            "no test in the history matches {}",
+            unknown.join(", ")
+        )));
     }
     let text = if json {
         as_json(views[0], &all, n)
     } else {
         as_text(&views, &all, n)
     };
-    Ok(print(&text)?)
+    print(&text)?;
+    Ok(ExitCode::Success)
 }
 
-/// Whether the command line chooses a configuration.
-fn chooses(cli: &Cli) -> bool {
-    let Settings {
-        arch, mode, shell, ..
-    } = &cli.settings;
-    arch.is_some()
-        || mode.is_some()
-        || shell.is_some()
-        || cli.builds.any()
-        || cli.settings.command_prefix.is_some()
-        || !history::options_in_configuration(&cli.settings).is_empty()
+/// Returns TESTS and the tests of the list, as the tree is asked for them.
+fn selectors(selection: &Selection) -> Result<Vec<String>, PlanError> {
+    let mut typed = selection.tests.clone();
+    if let Some(path) = &selection.test_list {
+        let list = TestList::read(path, typed.is_empty())?;
+        typed.extend(list.tests.into_iter().map(|(_line, test)| test));
+    }
+    Ok(typed.iter().map(|test| Selection::selector(test)).collect())
+}
+
+/// Whether the options choose a configuration, and not only the settings.
+fn chooses_configuration(args: &Args, request: &Request) -> bool {
+    let Args {
+        settings, builds, ..
+    } = args;
+    let names = [
+        &settings.arch,
+        &settings.mode,
+        &settings.shell,
+        &settings.command_prefix,
+        &builds.arch_and_mode,
+    ];
+    let configured = request
+        .configured
+        .as_ref()
+        .map(|configured| configured.invocation.configuration());
+    names.iter().any(|name| name.is_some())
+        || builds.gn
+        || builds.buildbot
+        || request.invocation.configuration() != configured.unwrap_or_default()
 }
 
 /// Whether a list of this kind has this record.

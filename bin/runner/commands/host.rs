@@ -1,17 +1,20 @@
 //! `runner host`: the files that say how test262 runs on a shell.
 
-use std::ffi::OsString;
 use std::path::PathBuf;
 
-use clap::{Args, Command, CommandFactory, Parser, Subcommand};
+use clap::{ArgMatches, Args, Command, CommandFactory, Parser, Subcommand};
 use flotilla_messages::ExitCode;
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
+use flotilla_run::Intent;
+use flotilla_run::plan::TreeSetup;
+use flotilla_run::request::Environment;
 use flotilla_suites::{Host, OpenError, Options, ShellProbe};
 
-use super::{CommandError, create, from_matches, print};
-use crate::runner::cli::Cli;
-use crate::runner::error::AppError;
-use crate::runner::{self, config, tree};
+use super::error::CommandError;
+use super::output::{create, print};
+use crate::runner::args::settings::Settings;
+use crate::runner::args::{self, from_matches};
+use crate::runner::resolve::{Mode, Refusal, ResolveError, resolve, tell};
 
 const AFTER_HELP: &str = "\
 A host tells runner how to run test262 on a shell: its arguments, how it reports errors, and what it lacks.
@@ -103,27 +106,42 @@ options! {
 
 impl EngineArgs {
     /// Returns the options of a run on this shell: in the current tree if there is one.
-    fn options(self, host: Option<String>) -> Result<Options, AppError> {
-        let mut cli = Cli::plain();
-        cli.settings.shell = self.program.or(self.shell);
-        cli.settings.extra_flags = self.extra_flags;
-        cli.settings.host = host;
-        if matches!(tree::locate::locate(&mut cli), Err(AppError::NoRoot)) {
-            cli.root = Some(".".into());
+    fn options(
+        self,
+        host: Option<String>,
+        environment: &Environment,
+    ) -> Result<Options, CommandError> {
+        let settings = Settings {
+            shell: self.program.or(self.shell),
+            extra_flags: self.extra_flags,
+            host,
+            ..Settings::default()
+        };
+        let mut args = args::Args {
+            settings,
+            ..args::Args::default()
+        };
+        let mut resolved = resolve(&args, &Mode::Inquiry, environment, &tell);
+        if let Err(Refusal {
+            error: ResolveError::NoRoot,
+            ..
+        }) = resolved
+        {
+            args.tree.root = Some(".".into());
+            resolved = resolve(&args, &Mode::Inquiry, environment, &tell);
         }
-        let (root, settings) = tree::enter(&mut cli, &config::tell)?;
-        tree::options_of_run(&cli, &settings, &root)
+        Ok(TreeSetup::for_tests(&resolved?, Intent::Check)?.options)
     }
 }
 
 /// Probes a shell, and returns its host file.
-pub fn host_file(shell: String) -> Result<String, AppError> {
+pub fn host_file(shell: String, environment: &Environment) -> Result<String, CommandError> {
     let engine = EngineArgs {
         program: Some(shell),
         shell: None,
         extra_flags: Vec::new(),
     };
-    Ok(ShellProbe::host_file(engine.options(None)?)?)
+    Ok(ShellProbe::host_file(engine.options(None, environment)?)?)
 }
 
 /// Returns the command line of `runner host`.
@@ -131,12 +149,12 @@ pub fn command() -> Command {
     HostCli::command()
 }
 
-/// Runs the command; the first of `words` is `host`. Returns the exit code.
-pub fn main(words: Vec<OsString>) -> Result<ExitCode, CommandError> {
-    let HostCli { command } = from_matches(&command().get_matches_from(words));
-    runner::start_logging();
-    let text_of =
-        |kind: &str| Host::text_of(kind).map_err(|error| AppError::from(OpenError::from(error)));
+/// Runs the command. Returns the exit code.
+pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode, CommandError> {
+    let HostCli { command } = from_matches(matches);
+    let text_of = |kind: &str| {
+        Host::text_of(kind).map_err(|error| CommandError::from(OpenError::from(error)))
+    };
     match command.unwrap_or(HostCommand::List) {
         HostCommand::List => {
             for kind in Host::kinds() {
@@ -151,20 +169,20 @@ pub fn main(words: Vec<OsString>) -> Result<ExitCode, CommandError> {
         }
         HostCommand::Show(args) => print(&text_of(&args.kind)?)?,
         HostCommand::Init(args) => {
-            let text = ShellProbe::host_file(args.engine.options(None)?).map_err(AppError::from)?;
+            let text = ShellProbe::host_file(args.engine.options(None, environment)?)?;
             create(&args.output, &text)?;
             let path = args.output.display();
             print(&format!(
                 "Wrote {path}. To use it: --host {path}, or host = \"{path}\" in runner.toml.\n"
             ))?;
         }
-        HostCommand::Check(args) => return check(args.engine.options(args.host)?),
+        HostCommand::Check(args) => return check(args.engine.options(args.host, environment)?),
     }
     Ok(ExitCode::Success)
 }
 
 fn check(options: Options) -> Result<ExitCode, CommandError> {
-    let results = ShellProbe::check_host(options).map_err(AppError::from)?;
+    let results = ShellProbe::check_host(options)?;
     for (check, problem) in &results {
         let line = match problem
             .as_deref()

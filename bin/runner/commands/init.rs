@@ -1,10 +1,11 @@
 //! `runner init`: looks at a project, and writes its `runner.toml`. It runs none of the programs that it finds.
 
-use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use clap::{Command, CommandFactory, Parser};
-use flotilla_messages::System;
+use clap::{ArgMatches, Command, CommandFactory, Parser};
+use flotilla_messages::{ExitCode, System};
+use flotilla_run::request::Environment;
+use flotilla_run::tree::engines::is_loose_program;
 use flotilla_suites::{
     Host, SETTINGS_FILE, TreeFeatures, is_google_test, is_test262, test262_fetch_command,
     test262_submodule,
@@ -12,11 +13,12 @@ use flotilla_suites::{
 use toml::Value;
 use walkdir::WalkDir;
 
+use super::error::CommandError;
 use super::host::host_file;
-use super::{CommandError, create, print};
-use crate::runner::cli::Cli;
-use crate::runner::tree;
-use crate::runner::tree::locate::is_loose_program;
+use super::output::{create, print};
+use crate::runner::args::tree::TreeArgs;
+use crate::runner::args::{Args, from_matches};
+use crate::runner::resolve::{Mode, resolve};
 
 /// How deep programs and lists are looked for. Hermes has its list in `utils/testsuite`, Cargo its programs in
 /// `target/release`.
@@ -57,9 +59,9 @@ pub fn command() -> Command {
     InitCommand::command()
 }
 
-/// Runs the command; the first of `words` is `init`.
-pub fn main(words: Vec<OsString>) -> Result<(), CommandError> {
-    let InitCommand { shell } = InitCommand::parse_from(words);
+/// Runs the command. Returns the exit code.
+pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode, CommandError> {
+    let InitCommand { shell } = from_matches(matches);
     let root = std::env::current_dir()?;
     let features = TreeFeatures::at(&root);
     if let Some(guide) = features.guide
@@ -72,13 +74,20 @@ pub fn main(words: Vec<OsString>) -> Result<(), CommandError> {
     if Path::new(SETTINGS_FILE).symlink_metadata().is_ok() {
         return Err(CommandError::Exists(SETTINGS_FILE.into()));
     }
-    let (_, own) = tree::enter(
-        &mut Cli {
-            root: Some(root.clone()),
-            ..Cli::plain()
+    let tree = TreeArgs {
+        root: Some(root.clone()),
+        ..TreeArgs::default()
+    };
+    let own = resolve(
+        &Args {
+            tree,
+            ..Args::default()
         },
+        &Mode::Inquiry,
+        environment,
         &|_| (),
-    )?;
+    )?
+    .subject;
     project.has_users_test262 =
         own.test262.is_some() && project.test262.is_none() && project.gtest.is_empty();
     if let Some(shell) = shell {
@@ -89,7 +98,10 @@ pub fn main(words: Vec<OsString>) -> Result<(), CommandError> {
             && Host::kind_of_shell(&shell).is_none()
             && !Path::new(HOST).exists()
         {
-            create(Path::new(HOST), &host_file(shell.display().to_string())?)?;
+            create(
+                Path::new(HOST),
+                &host_file(shell.display().to_string(), environment)?,
+            )?;
             print(&format!(
                 "Wrote {HOST}, with what a probe found out about the engine.\n"
             ))?;
@@ -121,7 +133,8 @@ pub fn main(words: Vec<OsString>) -> Result<(), CommandError> {
     for (step, why) in project.next_steps(&root) {
         text.push_str(&format!("  {step:50} # {why}\n"));
     }
-    Ok(print(&text)?)
+    print(&text)?;
+    Ok(ExitCode::Success)
 }
 
 /// What a directory has. Paths are relative to it, the shortest first.

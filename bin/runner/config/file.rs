@@ -12,9 +12,7 @@ use flotilla_report::is_protected;
 use toml::{Table, Value};
 
 use crate::options::{Class, ConfigError, Declares, all, parse, paths};
-use crate::runner::config;
-use crate::runner::config::settings::{ALIASES, Settings};
-use crate::runner::tree::locate::owner;
+use crate::runner::args::settings::{ALIASES, Settings};
 
 /// The maximum size of the file in bytes.
 const MAX_BYTES: u64 = 1 << 20;
@@ -58,8 +56,8 @@ impl ConfigFile {
         };
         let text = io::read_to_string(file.take(MAX_BYTES)).map_err(unreadable)?;
         let (typed, mut settings) = parse::<Settings>(&path, &text).map_err(|error| {
-            if config::may_have_credentials(&text) {
-                config::without_values(error)
+            if may_have_credentials(&text) {
+                without_values(error)
             } else {
                 error
             }
@@ -101,6 +99,55 @@ impl ConfigFile {
             .into_iter()
             .flatten()
             .any(|it| it.as_bool() == Some(true))
+    }
+}
+
+/// Returns the other user who owns a file, or the link that leads to it.
+pub fn owner(path: &Path) -> Option<u32> {
+    let found = path.symlink_metadata().ok()?;
+    let target = || found.is_symlink().then(|| path.metadata().ok()).flatten();
+    other_owner(&found).or_else(|| other_owner(&target()?))
+}
+
+/// Whether the text of a file may have credentials.
+fn may_have_credentials(text: &str) -> bool {
+    let mut lines = text
+        .lines()
+        .filter(|line| !line.trim_start().starts_with('#'));
+    lines.any(|line| line.contains("headers") || line.contains("grpc") && line.contains('@'))
+}
+
+/// Returns an error with its place, but without any value.
+pub fn without_values(error: ConfigError) -> ConfigError {
+    let cleaned = |detail: String| {
+        let is_excerpt = |line: &&str| {
+            line.trim_start_matches(|c: char| c == ' ' || c.is_ascii_digit())
+                .starts_with('|')
+        };
+        let unquoted = |line: &str| match line.find('"').zip(line.rfind('"')) {
+            Some((first, last)) => format!("{}...{}", &line[..=first], &line[last..]),
+            None => line.into(),
+        };
+        detail
+            .lines()
+            .filter(|line| !is_excerpt(line))
+            .map(unquoted)
+            .collect::<Vec<_>>()
+            .join(": ")
+    };
+    match error {
+        ConfigError::Content { path, detail } => ConfigError::Content {
+            path,
+            detail: cleaned(detail),
+        },
+        ConfigError::Variable { name, detail, .. } if name.contains("__REMOTE") => {
+            ConfigError::Variable {
+                name,
+                value: "...".into(),
+                detail: cleaned(detail),
+            }
+        }
+        error => error,
     }
 }
 

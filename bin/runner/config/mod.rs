@@ -1,31 +1,23 @@
 //! The sources of a run's settings: defaults < the user's `runner.toml` < the tree's < a profile of these <
 //! environment < command line.
 
-pub mod executors;
-pub mod file;
-pub mod settings;
+mod file;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use executors::{CacheMode, RemoteUrl};
-use file::{ConfigFile, RefusedSetting, TreeRights, notable};
 use flotilla_messages::{System, with_bytes_shown};
 use flotilla_os::{PathExt, ReadRoot};
+use flotilla_run::request::{BUILTIN, RemoteUrl, expanded};
 use flotilla_suites::{SETTINGS_FILE, TreeFeatures};
 use serde::Deserialize;
 use serde::de::Error as _;
-use settings::{ALIASES, Filter, Settings};
 use toml::{Table, Value};
 
+pub use self::file::owner;
+use self::file::{ConfigFile, RefusedSetting, TreeRights, notable, without_values};
+use super::args::settings::{ALIASES, Settings};
 use crate::options::{ConfigError, Declares, Entries, Section, environment, hint_for, lay, upper};
-use crate::runner::cli::modes::ChangingInputs;
-use crate::runner::cli::{Cli, node};
-use crate::runner::config::settings::Confirm;
-use crate::runner::error::AppError;
-
-/// The value of `--shell` for the built-in shell.
-pub const BUILTIN: &str = "builtin";
 
 /// The file has no sections; in the environment's names it counts as one: `FLOTILLA_RUNNER__JOBS`.
 const SECTION: &str = "runner";
@@ -38,7 +30,7 @@ const SECTIONS: &[Section] = &[Section {
 /// The prefix of variables that are settings, or that look like one and get a warning.
 const VARIABLE_PREFIX: &str = "FLOTILLA_RUNNER";
 /// The variable that chooses a profile if `--profile` does not.
-const PROFILE_VARIABLE: &str = "FLOTILLA_RUNNER__PROFILE";
+pub const PROFILE_VARIABLE: &str = "FLOTILLA_RUNNER__PROFILE";
 
 /// The sources of the settings of one invocation.
 pub struct Sources<'a> {
@@ -49,13 +41,13 @@ pub struct Sources<'a> {
     /// Whether `--untrusted-tree` was given.
     pub untrusted: bool,
     /// The user's configuration directory.
-    pub user_directory: Option<PathBuf>,
+    pub user_directory: Option<&'a Path>,
     /// Whether `runner.toml` is read.
     pub file: bool,
     /// The profile that `--profile` names.
     pub profile: Option<&'a str>,
     /// The environment.
-    pub variables: Vec<(OsString, OsString)>,
+    pub variables: &'a [(OsString, OsString)],
     /// The options of the command line.
     pub options: Settings,
 }
@@ -65,12 +57,16 @@ pub struct Sources<'a> {
 pub struct RunnerConfig {
     /// The settings.
     pub settings: Settings,
+    /// What they would be without the command line.
+    pub configured: Settings,
     /// One line for each variable that is ignored.
     pub warnings: Vec<String>,
     /// The settings of the tree's file that choose programs, peers or what they see, as `key = value`.
     pub from_tree: Vec<String>,
     /// Whether the sandbox is on without the tree's file too.
     pub asks_for_sandbox: bool,
+    /// Whether it would be so without the command line.
+    pub is_sandbox_configured: bool,
 }
 
 /// The settings as the section `runner`.
@@ -80,116 +76,12 @@ struct Sections {
     runner: Settings,
 }
 
-/// Returns the settings of a command line, which are taken out of `cli`: merged with the environment and `runner.toml`,
-/// and with all that its other options imply. Passes what the user should know to `tell`.
-///
-/// # Errors
-/// A layer is invalid, or `--valgrind` is not possible.
-pub fn resolve(cli: &mut Cli, root: &Path, tell: &dyn Fn(String)) -> Result<Settings, AppError> {
-    let config = load(Sources {
-        root,
-        root_given: cli.root.is_some(),
-        untrusted: cli.untrusted_tree,
-        user_directory: xdg_directory("XDG_CONFIG_HOME", ".config"),
-        file: !cli.no_config,
-        profile: cli.profile.as_deref(),
-        variables: std::env::vars_os().collect(),
-        options: std::mem::take(&mut cli.settings),
-    })?;
-    cli.asks_for_sandbox = config.asks_for_sandbox;
-    if let Some(other) = unused_file(cli, root) {
-        tell(format!(
-            "{} is not used, since the root is {}",
-            other.display(),
-            root.display()
-        ));
-    }
-    if !config.from_tree.is_empty() {
-        tell(format!(
-            "the tree's runner.toml sets {}",
-            config.from_tree.join(", ")
-        ));
-    }
-    for warning in config.warnings {
-        tell(format!("warning: {warning}"));
-    }
-
-    let mut settings = config.settings;
-    find_named(&mut settings, root)?;
-    apply_variant_shorthands(cli, &mut settings);
-    node::complete(&mut settings, root);
-    for warning in cli.executors.apply(&mut settings) {
-        tell(warning);
-    }
-    apply_modes(cli, &mut settings);
-    settings.command_prefix = cli.special.command_prefix(root, settings.command_prefix)?;
-    Ok(settings)
-}
-
-/// Prints a notice about the settings.
-pub fn tell(text: String) {
-    notice!("runner: {text}");
-}
-
-/// Applies the options of V8's runners that stand for a choice of variants.
-fn apply_variant_shorthands(cli: &Cli, settings: &mut Settings) {
-    let mut variants = cli.legacy.variants();
-    if cli.quickcheck {
-        // V8 9.2 standard_runner.py.
-        variants.get_or_insert_with(|| "stress,default".into());
-        settings.slow_tests = Some(Filter::Skip);
-        settings.pass_fail_tests = Some(Filter::Skip);
-    }
-    if variants.is_some() {
-        settings.variants = variants;
-        settings.no_variants = false;
-        settings.exhaustive_variants = false;
-    }
-}
-
-/// Applies what `--stress`, `--until-fail`, `--baseline`, `--watch` and similar options imply.
-fn apply_modes(cli: &Cli, settings: &mut Settings) {
-    if cli.control.fail_fast {
-        settings.max_fail = Some(1);
-    }
-    if cli.special.is_stress() || cli.special.update || settings.write_expectations.is_some() {
-        // Failures are counted or recorded, so none ends the run.
-        settings.max_fail.get_or_insert(0);
-    }
-    if cli.special.repeats(None).is_several() || cli.control.until_fail {
-        // These tests are meant to run again, whatever an action cache knows.
-        settings.remote.get_or_insert_default().cache = Some(CacheMode::Off);
-    }
-    if cli.control.baseline.is_some() {
-        // Only this machine has the baseline, so each failure of a peer must run here as well.
-        settings.confirm_failures = Some(Confirm::All);
-    }
-    if cli.control.no_report_files {
-        settings.json_report = None;
-        settings.junit = None;
-        settings.logfile = None;
-        settings.write_expectations = None;
-    }
-    if cli.control.watch {
-        // The next run is for the new engine.
-        settings.changing_inputs = Some(ChangingInputs::Stop);
-    }
-    if cli.special.no_capture {
-        // The output of one test at a time is shown, and only this machine has it at once.
-        settings.jobs = Some(1);
-        settings.local_jobs = None;
-        settings.network = false;
-        settings.no_network = true;
-        settings.peer.clear();
-    }
-}
-
 /// Merges all layers. The files are `runner.toml` in the root and in the user's configuration directory; both are
 /// optional.
 ///
 /// # Errors
 /// [`ConfigError`] if a layer is invalid, or there is no such profile.
-pub fn load(mut sources: Sources<'_>) -> Result<RunnerConfig, ConfigError> {
+pub fn load(sources: &Sources<'_>) -> Result<RunnerConfig, ConfigError> {
     let named = sources
         .variables
         .iter()
@@ -205,9 +97,7 @@ pub fn load(mut sources: Sources<'_>) -> Result<RunnerConfig, ConfigError> {
     let (variables, warnings) = environment(
         SECTIONS,
         foreign,
-        std::mem::take(&mut sources.variables)
-            .into_iter()
-            .map(without_alias),
+        sources.variables.iter().cloned().map(without_alias),
         check,
     )
     .map_err(without_values)?;
@@ -227,44 +117,59 @@ pub fn load(mut sources: Sources<'_>) -> Result<RunnerConfig, ConfigError> {
         above.push(layer_of(&from_here(runner)?, given)?);
     }
     above.push(layer_of(&from_here(sources.options.clone())?, is_given)?);
-    let sandbox = above
-        .iter()
-        .rev()
-        .find_map(|layer| layer.get(SECTION)?.get("sandbox")?.as_bool());
     let files = if sources.file {
-        file_layers(&sources, profile.as_deref(), sandbox)?
+        file_layers(sources, profile.as_deref(), sandbox_in(&above))?
     } else {
         Vec::new()
     };
-    let mut layers: Vec<Table> = files
-        .iter()
-        .map(|file| section(file.settings.clone()))
-        .chain(above)
-        .collect();
-    let from_tree = from_tree(&files, &layers);
-    keep_with_their_server(&mut layers, SECTION);
-    let Sections { runner: settings } = lay(SECTIONS, layers)?;
-    let mut of_user = files.iter().filter(|file| !file.of_tree).rev();
-    let asks_for_sandbox =
-        sandbox.or_else(|| of_user.find_map(|file| file.settings.get("sandbox")?.as_bool()));
+
+    let mut layers = Vec::new();
+    let mut of_user = Vec::new();
+    for file in &files {
+        layers.push(section(file.settings.clone()));
+        if !file.of_tree {
+            of_user.push(section(file.settings.clone()));
+        }
+    }
+    layers.extend_from_slice(&above);
+    of_user.extend(above);
+    // In both lists, the command line is the last layer.
     Ok(RunnerConfig {
-        settings,
+        from_tree: from_tree(&files, &layers),
+        asks_for_sandbox: sandbox_in(&of_user) == Some(true),
+        is_sandbox_configured: sandbox_in(&of_user[..of_user.len() - 1]) == Some(true),
+        configured: merged(layers[..layers.len() - 1].to_vec(), sources.root)?,
+        settings: merged(layers, sources.root)?,
         warnings,
-        from_tree,
-        asks_for_sandbox: asks_for_sandbox == Some(true),
     })
 }
 
-/// Returns the `runner.toml` in the current directory, if `--root` keeps it from being read.
-fn unused_file(cli: &Cli, root: &Path) -> Option<PathBuf> {
-    if cli.root.is_none() || cli.no_config {
-        return None;
+/// Returns what the highest of these layers says about the sandbox that says anything.
+fn sandbox_in(layers: &[Table]) -> Option<bool> {
+    layers
+        .iter()
+        .rev()
+        .find_map(|layer| layer.get(SECTION)?.get("sandbox")?.as_bool())
+}
+
+/// Merges layers, the lowest first, and finds the programs and files that a `runner.toml` names. Those of the command line
+/// and the environment are absolute already.
+fn merged(mut layers: Vec<Table>, root: &Path) -> Result<Settings, ConfigError> {
+    keep_with_their_server(&mut layers, SECTION);
+    let Sections {
+        runner: mut settings,
+    } = lay(SECTIONS, layers)?;
+    settings.test262 = settings
+        .test262
+        .map(|dir| root.join(expanded(&dir).unwrap_or(dir)));
+    settings.temp_dir = settings.temp_dir.map(|dir| root.join(dir));
+    if let Some(name) = settings.shell.as_deref().filter(|name| *name != BUILTIN)
+        && let Some(path) = in_path(name, root)
+    {
+        settings.shell = Some(text("shell", path)?);
     }
-    let here = Path::new(".")
-        .real_path()
-        .ok()
-        .filter(|here| here != root)?;
-    Some(here.join(SETTINGS_FILE)).filter(|file| file.exists())
+    settings.host = settings.host.map(|host| host_in(root, host)).transpose()?;
+    Ok(settings)
 }
 
 /// Returns a variable under our name of its setting.
@@ -282,25 +187,6 @@ pub fn test262_of(root: &Path) -> Option<PathBuf> {
         .ok()
 }
 
-/// Finds the programs and files that a `runner.toml` names. Those of the command line are absolute already.
-fn find_named(settings: &mut Settings, root: &Path) -> Result<(), ConfigError> {
-    settings.test262 = settings
-        .test262
-        .take()
-        .map(|dir| root.join(expanded(&dir).unwrap_or(dir)));
-    if let Some(name) = settings.shell.as_deref().filter(|name| *name != BUILTIN)
-        && let Some(path) = in_path(name, root)
-    {
-        settings.shell = Some(text("shell", path)?);
-    }
-    settings.host = settings
-        .host
-        .take()
-        .map(|host| host_in(root, host))
-        .transpose()?;
-    Ok(())
-}
-
 /// Returns the name of a kind of host as it is, and that of a file in `dir` as its path.
 fn host_in(dir: &Path, host: String) -> Result<String, ConfigError> {
     let is_kind = flotilla_suites::Host::is_kind(&host) || flotilla_suites::Runtime::is_kind(&host);
@@ -310,21 +196,6 @@ fn host_in(dir: &Path, host: String) -> Result<String, ConfigError> {
     } else {
         Ok(host)
     }
-}
-
-/// Returns the options of the command line, with the environment if that is valid.
-pub fn without_files(options: Settings) -> Settings {
-    let sources = Sources {
-        root: Path::new(""),
-        root_given: false,
-        untrusted: false,
-        user_directory: None,
-        file: false,
-        profile: None,
-        variables: std::env::vars_os().collect(),
-        options: options.clone(),
-    };
-    load(sources).map_or(options, |config| config.settings)
 }
 
 /// The settings of a file, or of one of its profiles.
@@ -340,10 +211,7 @@ fn file_layers(
     profile: Option<&str>,
     sandbox: Option<bool>,
 ) -> Result<Vec<FileLayer>, ConfigError> {
-    let user = sources
-        .user_directory
-        .as_ref()
-        .map(|dir| dir.join(SETTINGS_FILE));
+    let user = sources.user_directory.map(|dir| dir.join(SETTINGS_FILE));
     let mut user = user
         .map(|path| ConfigFile::read(&ReadRoot::default(), path, Some("--no-config ignores it")))
         .transpose()?
@@ -565,77 +433,15 @@ fn keep_with_their_server(layers: &mut [Table], section: &str) {
     }
 }
 
-/// Whether the text of a file may have credentials.
-pub fn may_have_credentials(text: &str) -> bool {
-    let mut lines = text
-        .lines()
-        .filter(|line| !line.trim_start().starts_with('#'));
-    lines.any(|line| line.contains("headers") || line.contains("grpc") && line.contains('@'))
-}
-
-/// Returns an error with its place, but without any value.
-pub fn without_values(error: ConfigError) -> ConfigError {
-    let cleaned = |detail: String| {
-        let is_excerpt = |line: &&str| {
-            line.trim_start_matches(|c: char| c == ' ' || c.is_ascii_digit())
-                .starts_with('|')
-        };
-        let unquoted = |line: &str| match line.find('"').zip(line.rfind('"')) {
-            Some((first, last)) => format!("{}...{}", &line[..=first], &line[last..]),
-            None => line.into(),
-        };
-        detail
-            .lines()
-            .filter(|line| !is_excerpt(line))
-            .map(unquoted)
-            .collect::<Vec<_>>()
-            .join(": ")
-    };
-    match error {
-        ConfigError::Content { path, detail } => ConfigError::Content {
-            path,
-            detail: cleaned(detail),
-        },
-        ConfigError::Variable { name, detail, .. } if name.contains("__REMOTE") => {
-            ConfigError::Variable {
-                name,
-                value: "...".into(),
-                detail: cleaned(detail),
-            }
-        }
-        error => error,
-    }
-}
-
-/// Returns `$XDG_CACHE_HOME/flotilla`, else `~/.cache/flotilla`.
-pub fn cache_directory() -> Option<PathBuf> {
-    xdg_directory("XDG_CACHE_HOME", ".cache")
-}
-
-/// Returns our directory below the one that `variable` names, else below `in_home` in the user's home.
-fn xdg_directory(variable: &str, in_home: &str) -> Option<PathBuf> {
-    let base = match std::env::var_os(variable).map(PathBuf::from) {
-        Some(path) if path.is_absolute() => path,
-        _ => std::env::home_dir()?.join(in_home),
-    };
-    Some(base.join("flotilla"))
-}
-
-/// Expands `~`, which no shell has seen if the path comes from `runner.toml`.
-pub fn expanded(path: &Path) -> Option<PathBuf> {
-    path.strip_prefix("~").map_or_else(
-        |_| Some(path.into()),
-        |rest| Some(std::env::home_dir()?.join(rest)),
-    )
-}
-
 #[cfg(test)]
 mod tests {
     use clap::Parser;
 
-    use super::settings::{Filter, Progress};
+    use flotilla_report::ProgressStyle;
+
     use super::*;
-    use crate::runner::cli::Cli;
+    use crate::runner::args::Args;
+    use crate::runner::args::settings::Filter;
 
     /// Loads the settings of a tree with this file, these variables and this command line.
     fn loaded(
@@ -653,21 +459,22 @@ mod tests {
             )
             .unwrap();
         }
-        let cli = Cli::parse_from(std::iter::once("runner").chain(words.iter().copied()));
+        let args = Args::parse_from(std::iter::once("runner").chain(words.iter().copied()));
+        let variables: Vec<_> = variables
+            .iter()
+            .map(|(name, value)| (name.into(), value.into()))
+            .collect();
         let sources = Sources {
             root: root.path(),
             root_given: true,
             untrusted: false,
             user_directory: None,
-            file: !cli.no_config,
-            profile: cli.profile.as_deref(),
-            variables: variables
-                .iter()
-                .map(|(name, value)| ((*name).into(), (*value).into()))
-                .collect(),
-            options: cli.settings,
+            file: !args.tree.no_config,
+            profile: args.tree.profile.as_deref(),
+            variables: &variables,
+            options: args.settings,
         };
-        load(sources).map_err(|error| error.to_string())
+        load(&sources).map_err(|error| error.to_string())
     }
 
     fn settings(file: &str, variables: &[(&str, &str)], words: &[&str]) -> Settings {
@@ -683,7 +490,7 @@ mod tests {
         );
         assert_eq!(settings.jobs, Some(3));
         assert_eq!(settings.slow_tests, Some(Filter::Skip));
-        assert_eq!(settings.progress, Some(Progress::Dots));
+        assert_eq!(settings.progress, Some(ProgressStyle::Dots));
     }
 
     #[test]
@@ -820,7 +627,7 @@ mod tests {
         assert_eq!(
             loaded.settings,
             Settings {
-                progress: Some(Progress::Dots),
+                progress: Some(ProgressStyle::Dots),
                 ..Settings::default()
             }
         );
@@ -848,10 +655,10 @@ mod tests {
             user_directory: None,
             file: true,
             profile: None,
-            variables: Vec::new(),
+            variables: &[],
             options,
         };
-        let settings = load(sources).unwrap().settings;
+        let settings = load(&sources).unwrap().settings;
         assert_eq!(
             (settings.outdir, settings.inputs),
             (Some(odd.clone()), vec![odd])
@@ -885,7 +692,7 @@ mod tests {
         let settings = settings(&one_of_three.join("\n"), &[], &["--profile=ci"]);
         assert_eq!(
             (settings.progress, settings.timeout),
-            (Some(Progress::Ci), Some(60))
+            (Some(ProgressStyle::Ci), Some(60))
         );
     }
 

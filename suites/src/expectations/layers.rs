@@ -52,6 +52,13 @@ impl Expectations {
         &self.layers
     }
 
+    /// Returns the paths of the status file and of the layers, which may be relative to the root.
+    pub fn files(&self) -> impl Iterator<Item = &Path> {
+        let layers = self.layers.iter().map(|layer| layer.file().path.as_path());
+        let all = layers.chain([self.own.path.as_path()]);
+        all.filter(|path| !path.as_os_str().is_empty())
+    }
+
     /// Returns the outcomes that hold for a test in every variant and mode. What holds in only some of them is left to
     /// [`Self::outcomes_of`].
     pub fn outcomes(&self, test: Subject<'_>) -> Outcomes {

@@ -403,7 +403,9 @@ mod tests {
             ..printed.clone()
         });
         assert!(
-            late.starts_with("it did not finish within 60 s (--list-timeout)\n    stdout: y\n"),
+            late.starts_with(
+                "it did not finish within 60 s (list-timeout in runner.toml)\n    stdout: y\n"
+            ),
             "{late}"
         );
         let long = error(ListOutput {

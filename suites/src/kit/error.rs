@@ -378,7 +378,7 @@ pub enum ListError {
     /// The program did not end in time.
     #[error("it did not finish {limit}{printed}")]
     Late {
-        /// The time limit, with its option: `within 60 s (--list-timeout)`.
+        /// The time limit, with its option: `within 60 s (list-timeout in runner.toml)`.
         limit: String,
         /// The program's output, on lines of its own.
         printed: String,

@@ -198,7 +198,7 @@ impl Default for Options {
 pub struct Listings {
     /// Runs them; `None`: suites whose tests a command lists cannot be opened.
     pub runner: Option<Arc<dyn ListRunner>>,
-    /// The time that one command has, all attempts together (`--list-timeout`).
+    /// The time that one command has, all attempts together (`list-timeout`).
     pub timeout: Duration,
     /// When the whole run ends (`--total-timeout-sec`), if its time is limited.
     pub end: Option<Instant>,
@@ -224,7 +224,10 @@ impl Listings {
             ),
             None => (
                 self.timeout,
-                format!("within {} s (--list-timeout)", self.timeout.as_secs()),
+                format!(
+                    "within {} s (list-timeout in runner.toml)",
+                    self.timeout.as_secs()
+                ),
             ),
         }
     }

@@ -26,7 +26,7 @@ pub struct Description {
     pub detected: Vec<String>,
     /// Selected variants, in the order they run.
     pub variants: Vec<String>,
-    /// Programs that run the tests, separated by commas: paths relative to the root, or `built-in shell`.
+    /// Programs that run the tests, for display only. Commas separate them: paths relative to the root, or `built-in shell`.
     pub engine: String,
     /// The engine that runs scripts, or words for a tree whose suites all name their own programs. It identifies the build
     /// in the records of runs.

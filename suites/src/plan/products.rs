@@ -136,6 +136,50 @@ impl Products {
         self.trees().map(Tree::description).collect()
     }
 
+    /// Returns the programs that the selected tests run, each once.
+    pub fn programs(&self) -> Vec<&Program> {
+        let mut programs = Vec::new();
+        for program in self.suites().flat_map(|suite| suite.kind.programs()) {
+            if !programs.contains(&program) {
+                programs.push(program);
+            }
+        }
+        programs
+    }
+
+    /// Returns the engine that runs scripts in the first build, whether or not the selected tests need it.
+    pub fn main_engine(&self) -> Program {
+        self.first().run.engine()
+    }
+
+    /// Returns the names of the selected suites.
+    pub fn suite_names(&self) -> BTreeSet<&str> {
+        self.suites().map(|suite| suite.name.as_str()).collect()
+    }
+
+    /// Returns the absolute paths of the files that describe the builds and the selected suites, and that have their
+    /// expectations. Some of them do not exist, but would count if they did.
+    pub fn describing_files(&self) -> BTreeSet<PathBuf> {
+        let mut files = BTreeSet::new();
+        for tree in self.trees() {
+            let root = tree.run.root();
+            files.extend(
+                tree.run
+                    .build
+                    .dir
+                    .iter()
+                    .map(|dir| dir.join("v8_build_config.json")),
+            );
+            for suite in &tree.suites {
+                let dir = tree.run.options.test_root().join(&suite.name);
+                let status = format!("{}.status", suite.name);
+                files.extend(["suite.toml", "testcfg.py", &status].map(|name| dir.join(name)));
+                files.extend(suite.status.files().map(|file| root.join(file)));
+            }
+        }
+        files
+    }
+
     /// Returns the programs of suites that have a setup command, which may build them.
     pub fn programs_with_setup(&self) -> impl Iterator<Item = &Program> {
         let kinds = self.suites().map(|suite| &suite.kind);

@@ -146,10 +146,13 @@ fn python_2_is_named() {
 #[test]
 fn python_that_hangs_is_ended_with_its_children() {
     let tree = tree();
-    let ran = list_tree(&tree, "sleep 1000 & wait", &["--list-timeout=1"]);
+    let ran = list_tree(&tree, "sleep 1000 & wait", &["FLOTILLA_RUNNER__LIST_TIMEOUT=1"]);
     is_whole_and_doubted(
         &ran,
-        &[WITHOUT_PYTHON, "did not finish within 1 s (--list-timeout)"],
+        &[
+            WITHOUT_PYTHON,
+            "did not finish within 1 s (list-timeout in runner.toml)",
+        ],
     );
     assert_eq!(tree.processes(), [0; 0]);
 }

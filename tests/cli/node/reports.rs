@@ -144,7 +144,7 @@ fn options_without_effect_say_so() {
     says(
         &tree.run(&["-s", "elsewhere"]),
         2,
-        &["link elsewhere into test/"],
+        &["link the directory into test/"],
     );
     says(
         &Fixture::with(&[("a", "")]).run(&["--worker"]),

@@ -15,7 +15,7 @@ const HANGS: &str = "exec tail -f /dev/null";
 const FLAKY: &str = "[ -e once ] || { : >once; exit 1; }";
 /// The options that write all reports.
 const REPORTS: &str = "--junitout r.xml --logfile r.tap --json-test-results r.json --flakiness-results f.json \
-                       --events r.ndjson";
+                       --events r.ndjson --html live.html";
 
 /// What a reader learns of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -250,9 +250,13 @@ impl Ended {
         seen
     }
 
-    fn page(&self) -> Seen {
+    fn page_of_log(&self) -> Seen {
         runner(&self.tree, "runs report r.ndjson --html r.html", 0);
-        let page = text(&self.tree, "r.html");
+        self.page("r.html")
+    }
+
+    fn page(&self, file: &str) -> Seen {
+        let page = text(&self.tree, file);
         let is_bad = page.contains(r#""tone":"bad""#);
         assert_eq!(is_bad, self.exit_code != 0);
         Seen::of(is_bad, !page.contains(r#""warning":null"#))
@@ -327,7 +331,8 @@ impl Ended {
             ("annotations", self.annotations()),
             ("GitHub's summary", self.summary()),
             ("conformance", self.conformance()),
-            ("page", self.page()),
+            ("page", self.page("live.html")),
+            ("runs report", self.page_of_log()),
             ("runs list", self.list()),
             ("diff", self.diff("diff green.json r.json")),
             ("runs diff", self.diff("runs diff green.ndjson r.ndjson")),
@@ -468,14 +473,81 @@ fn an_error_before_the_tree_is_known_replaces_the_reports_too() {
 }
 
 #[test]
-fn a_report_that_cannot_be_written_does_not_keep_the_others_old() {
-    let ended = end_with("", "--json-test-results nowhere/r.json", 2);
-    assert_eq!([ended.junit(), ended.tap()], [Seen::Incomplete; 2]);
-    assert_eq!(
-        ended.ran.stderr().matches("cannot write").count(),
-        1,
-        "{}",
-        ended.ran.all()
+fn a_signal_while_the_run_is_planned() {
+    // The runner starts the engine to ask how it was built.
+    let change = |tree: &Fixture| {
+        tree.program(
+            "out/Release/node",
+            format!("#!/bin/sh\nkill -INT $PPID; {HANGS}"),
+        )
+    };
+    end(node(), change, "", 3).is_seen_as(Seen::Incomplete);
+}
+
+/// Regression: the exit code was 0, beside the red reports of an earlier run.
+#[test]
+fn nothing_to_rerun() {
+    let stale = |tree: &Fixture| {
+        for report in ["r.xml", "r.tap", "r.json", "f.json", "c.md", "live.html"] {
+            tree.file(report, "not ok: 1 test failed");
+        }
+    };
+    let ended = end(node(), stale, "--rerun-failed", 0);
+    printed(&ended.ran, "No tests to rerun");
+    let seen = [
+        ended.junit(),
+        ended.tap(),
+        ended.json(),
+        ended.flakiness(),
+        ended.events(),
+        ended.annotations(),
+        ended.page("live.html"),
+        ended.list(),
+    ];
+    assert_eq!(seen, [Seen::Green; 8]);
+}
+
+/// Regression: the exit code was 5, while all other reports said that the run had passed.
+#[test]
+fn a_report_on_a_full_disk() {
+    end_with("", "--conformance /dev/full", 5).is_seen_as(Seen::Incomplete);
+}
+
+#[test]
+fn a_log_on_a_full_disk() {
+    end_with("", "--ci-test-completion /dev/full", 5).is_seen_as(Seen::Incomplete);
+}
+
+#[test]
+fn a_report_whose_directory_goes_away() {
+    let change = |tree: &Fixture| {
+        tree.file("gone/keep", "");
+        tree.file("test/parallel/test-b.js", "rm -r gone");
+    };
+    end(node(), change, "--conformance gone/c.md", 5).is_seen_as(Seen::Incomplete);
+}
+
+#[test]
+fn a_report_on_a_pipe_without_a_reader() {
+    let change = |tree: &Fixture| assert!(tree.shell("mkfifo \"$FIXTURE/pipe\"").status.success());
+    end(node(), change, "--conformance pipe", 5).is_seen_as(Seen::Incomplete);
+}
+
+#[test]
+fn a_report_in_a_missing_directory() {
+    let ended = end_with("", "--conformance nowhere/c.md", 5);
+    ended.is_seen_as(Seen::Incomplete);
+    let stderr = ended.ran.stderr();
+    assert_eq!(stderr.matches("cannot write").count(), 1, "{stderr}");
+}
+
+/// Regression: this was called an interruption.
+#[test]
+fn a_full_disk_ends_the_rounds_of_until_fail() {
+    let ran = runner(&node(), "--until-fail --junit /dev/full", 5);
+    printed(
+        &ran,
+        "1 round: the last one is incomplete: /dev/full could not be written",
     );
 }
 

@@ -44,25 +44,31 @@ fn a_line_is_written_when_it_happens() {
 }
 
 #[test]
-fn a_reader_that_is_slow_or_gone_holds_up_neither_the_run_nor_its_record() {
+fn a_reader_that_is_slow_or_gone_holds_up_neither_the_run_nor_its_reports() {
     let tree = Fixture::with(&[("floods", "seq 100000; exit 1"), ("passes", "")]);
     let start = || {
-        command(&tree, "--no-variants -j1 -p stream --events -")
-            .spawn()
-            .unwrap()
+        command(
+            &tree,
+            "--no-variants -j1 -p stream --events - --junit r.xml",
+        )
+        .spawn()
+        .unwrap()
     };
     let slow = start();
-    until("the run is recorded", || {
-        listed(&tree)
-            .first()
-            .is_some_and(|run| run["status"] == "failed")
+    // Only the last line of the record waits, since a reader that leaves would change the conclusion.
+    until("the report is written", || {
+        text(&tree, "r.xml").contains("floods")
     });
     assert_eq!(ended(slow, 1).stdout(), record(&tree));
 
     let mut gone = start();
     drop(gone.stdout.take());
     printed(&ended(gone, 5), "cannot write the event log: Broken pipe");
-    assert_eq!(listed(&tree)[1]["counts"]["passed"], 1);
+    let recorded = &listed(&tree)[1];
+    assert_eq!(
+        (&recorded["counts"]["passed"], &recorded["exit_code"]),
+        (&json!(1), &json!(5))
+    );
 }
 
 #[test]

@@ -6,7 +6,7 @@ use support::{Fixture, says};
 
 const THERE: [&str; 3] = [
     "--remote=grpc://127.0.0.1:50061",
-    "--remote-jobs=2",
+    "FLOTILLA_RUNNER__REMOTE__JOBS=2",
     "--local-jobs=0",
 ];
 /// The directories that actions need for `sh` and the C library.
@@ -54,7 +54,10 @@ fn a_worker_without_a_c_library_is_explained() {
     let explanation = if cfg!(target_env = "musl") {
         ["the engine does not work there", "/out/d8: No such file"]
     } else {
-        ["C library may be older or missing", "--worker-binaries"]
+        [
+            "C library may be older or missing",
+            "launch.worker-binaries",
+        ]
     };
     says(&site.ran(&tree.root(), &THERE), 5, &explanation);
 }

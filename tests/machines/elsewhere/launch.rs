@@ -95,7 +95,11 @@ fn a_launcher_that_fails_is_named_and_one_that_hangs_holds_up_nothing() {
     says(&failed, 5, &["started no worker: exec failed"]);
     let hangs = format!("--launch=FIXTURE={} exec sleep 1000", home.root().display());
     says(
-        &ran(&tree.root(), &home, &[&hangs, "--peer-timeout=1000"]),
+        &ran(
+            &tree.root(),
+            &home,
+            &[&hangs, "FLOTILLA_RUNNER__PEER_TIMEOUT=1000"],
+        ),
         0,
         &["1 passed"],
     );

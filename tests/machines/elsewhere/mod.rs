@@ -23,7 +23,9 @@ use support::{self, Fixture, Ran, runner_path, says};
 /// Returns the command of a runner whose configuration and caches are in `home`.
 fn command(root: &Path, home: &Path, args: &[&str]) -> Command {
     let mut command = Command::new(runner_path());
-    command.args(args).arg("--root").arg(root);
+    support::add_words(&mut command, args)
+        .arg("--root")
+        .arg(root);
     command.args([
         "--no-history",
         "--stacks=0",

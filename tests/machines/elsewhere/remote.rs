@@ -8,7 +8,7 @@ use support::{self, Fixture, Ran, says};
 
 const THERE: [&str; 3] = [
     "--remote=grpc://10.77.0.11:50051/main",
-    "--remote-jobs=4",
+    "FLOTILLA_RUNNER__REMOTE__JOBS=4",
     "--local-jobs=0",
 ];
 

@@ -208,7 +208,7 @@ impl Fixture {
     /// Runs a subcommand in the root of this tree.
     pub fn subcommand(&self, args: &[&str]) -> Ran {
         let mut command = self.in_environment(runner_path());
-        command.args(args).current_dir(self.root());
+        add_words(&mut command, args).current_dir(self.root());
         Ran(command.output().unwrap())
     }
 
@@ -218,8 +218,8 @@ impl Fixture {
         command
             .arg("--root")
             .arg(self.dir.path())
-            .arg("--no-config")
-            .args(args);
+            .arg("--no-config");
+        add_words(&mut command, args);
         command
     }
 
@@ -382,4 +382,18 @@ fn within(limit: Duration, what: &str, mut condition: impl FnMut() -> bool) {
 /// Reads the JSON value in a file.
 pub fn json(path: &Path) -> serde_json::Value {
     serde_json::from_slice(&fs::read(path).unwrap()).unwrap()
+}
+
+/// Adds arguments to a command. A word `FLOTILLA_RUNNER__KEY=VALUE` sets that variable instead, for settings that have no
+/// option.
+pub fn add_words<'a>(command: &'a mut Command, words: &[&str]) -> &'a mut Command {
+    for word in words {
+        match word.split_once('=') {
+            Some((name, value)) if name.starts_with("FLOTILLA_RUNNER__") => {
+                command.env(name, value)
+            }
+            _ => command.arg(word),
+        };
+    }
+    command
 }

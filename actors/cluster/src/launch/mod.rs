@@ -69,7 +69,7 @@ pub enum LaunchError {
     #[error("no answer by ssh in {} s", .0.as_secs())]
     SshTimeout(Duration),
     /// A worker has not greeted in this time.
-    #[error("no worker answered in {} s (--peer-timeout)", .0.as_secs())]
+    #[error("no worker answered in {} s (peer-timeout in runner.toml)", .0.as_secs())]
     WorkerTimeout(Duration),
     /// Another program listens at the socket.
     #[error("it is not the socket of a worker")]
@@ -77,11 +77,11 @@ pub enum LaunchError {
     /// The worker has left after its greeting.
     #[error("the worker has ended: {0}")]
     Left(#[source] io::Error),
-    /// The directory of `--worker-binaries` lacks this file for this platform.
+    /// The directory of `launch.worker-binaries` lacks this file for this platform.
     #[error("it is {0}, and there is no {path}", path = .1.display())]
     NoBinary(String, PathBuf),
     /// The machine has this platform, and no program was given for it.
-    #[error("it is {0}, this runner is for {own}: put a build named runner-{0} into a directory, and pass that as --worker-binaries", own = own_platform())]
+    #[error("it is {0}, this runner is for {own}: put a build named runner-{0} into a directory, and name that as launch.worker-binaries in runner.toml", own = own_platform())]
     OtherPlatform(String),
     /// The worker's program has been rebuilt.
     #[error("cannot send {}: it has changed since the run began", .0.display())]
@@ -306,7 +306,7 @@ impl WorkerStart {
 pub struct LaunchOptions {
     /// This program: the worker for machines of this platform.
     pub program: PathBuf,
-    /// The directory with programs for other platforms (`--worker-binaries`).
+    /// The directory with programs for other platforms (`launch.worker-binaries`).
     pub binaries: Option<PathBuf>,
     /// The options of ssh.
     pub ssh: SshOptions,

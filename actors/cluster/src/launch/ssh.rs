@@ -231,7 +231,7 @@ fn advice(words: &str, host: &SshHost) -> Option<String> {
         || words.contains(": not found") && words.contains("/runner-")
     {
         Some(
-            "this build of runner does not run there: pass one that does with --worker-binaries"
+            "this build of runner does not run there: put one that does into the directory of launch.worker-binaries"
                 .into(),
         )
     } else {

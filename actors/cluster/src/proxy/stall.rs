@@ -103,7 +103,12 @@ impl StallWatch {
             .timeout
             .saturating_mul(factor)
             .saturating_add(self.granted);
-        (self.waited > limit).then(|| format!("it {what} {} s (--peer-timeout)", limit.as_secs()))
+        (self.waited > limit).then(|| {
+            format!(
+                "it {what} {} s (peer-timeout in runner.toml)",
+                limit.as_secs()
+            )
+        })
     }
 }
 
@@ -126,7 +131,7 @@ mod tests {
         let reason = (0..24).find_map(|_| watch.tick(Awaited::Result));
         assert_eq!(
             reason.unwrap(),
-            "it finished no test in 23 s (--peer-timeout)"
+            "it finished no test in 23 s (peer-timeout in runner.toml)"
         );
     }
 }

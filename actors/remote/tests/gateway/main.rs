@@ -181,7 +181,7 @@ async fn a_runner_that_does_not_start_there_is_explained_and_can_be_replaced() {
         site.run(script("")).await.unwrap_err(),
         "the server cannot run an action: the wrapper ended with exit code 1 and no report: ./runner: version GLIBC_9 \
          not found; this build of runner does not run on the workers, whose C library may be older or missing: pass one \
-         that does, such as a static one, with --worker-binaries"
+         that does, such as a static one, with launch.worker-binaries in runner.toml"
     );
     site.engine.arch = "vax".into();
     let reason = site.run(script("")).await.unwrap_err();

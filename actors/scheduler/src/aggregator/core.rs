@@ -153,7 +153,6 @@ impl AggregatorCore {
             } else {
                 now.instant
             }),
-            flaky_fails: self.policy.flaky_fails,
             timeout_fails: self.policy.timeout_fails,
         };
         let infra_errors = std::mem::take(&mut self.infra_errors);
@@ -168,6 +167,7 @@ impl AggregatorCore {
 
     fn verdict(&mut self, now: Moment, mut report: TestReport, events: &mut Vec<Event>) {
         self.last_verdict = now.instant;
+        report.fails_as_flaky = self.policy.flaky_fails && report.flaky();
         if report.as_expected
             && !report.flaky()
             && !report
@@ -218,6 +218,7 @@ fn report(
             id: judged.case.id.clone(),
             outcome: judged.run.judgement.outcome,
             as_expected,
+            fails_as_flaky: false,
             why: judged.run.judgement.why,
             difference: judged.run.difference,
             changed: judged.changed,
@@ -235,6 +236,7 @@ fn report(
             id: failed.id,
             outcome: failed.outcome,
             as_expected,
+            fails_as_flaky: false,
             why: Some(failed.reason),
             difference: None,
             changed: failed.changed,

@@ -28,6 +28,8 @@ pub struct Conformance {
     selection: Option<String>,
     /// The file name of the engine.
     engine: String,
+    /// Whether the run has ended. Its end comes again if the conclusion changes, and only the files follow that.
+    has_ended: bool,
 }
 
 impl Conformance {
@@ -52,11 +54,15 @@ impl Conformance {
             cases,
             selection: (!is_whole).then_some(selection),
             engine: String::new(),
+            has_ended: false,
         }
     }
 
     fn end(&mut self, end: &RunEnd) {
-        self.scorer.note_skipped(&*self.cases);
+        let is_first_end = !std::mem::replace(&mut self.has_ended, true);
+        if is_first_end {
+            self.scorer.note_skipped(&*self.cases);
+        }
         let scores = self.scorer.scores();
         let conclusion = end.conclusion();
         let only = self
@@ -70,7 +76,7 @@ impl Conformance {
             conclusion,
         };
         // The summary says all about a single file.
-        if scores.total().tests > 1 {
+        if is_first_end && scores.total().tests > 1 {
             self.console
                 .line("Results per file (a file passes if all its runs pass):");
             self.console.write(formats::overview(scores).as_bytes());
@@ -86,7 +92,8 @@ impl Conformance {
                 card.markdown()
             };
             match file.write(text.as_bytes()) {
-                Ok(()) => file.announce(),
+                Ok(()) if is_first_end => file.announce(),
+                Ok(()) => {}
                 Err(error) => notice!("runner: {error}"),
             }
         }

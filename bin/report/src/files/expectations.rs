@@ -83,8 +83,6 @@ impl OldList {
 struct Ended {
     outcomes: BTreeSet<Outcome>,
     is_unexpected: bool,
-    /// The outcomes of all attempts, if it was flaky.
-    flaky: BTreeSet<Outcome>,
     /// Why it could not run. Only a list that skips it helps then.
     not_run: Option<String>,
 }
@@ -138,7 +136,7 @@ impl Expectations {
             .or_default()
             .entry(part)
             .or_default();
-        ended.is_unexpected |= !report.as_expected;
+        ended.is_unexpected |= report.counts_as_failure();
         let all = report.attempts().map(|attempt| attempt.outcome);
         if report.output.is_none() {
             let why = report
@@ -147,22 +145,15 @@ impl Expectations {
                 .and_then(|why| why.lines().next())
                 .unwrap_or_default();
             ended.not_run = Some(why.to_owned());
-        } else if report.flaky() {
+        } else if report.flaky() && !report.fails_as_flaky {
             ended.outcomes.insert(report.outcome);
-            ended.flaky.extend(all);
         } else {
             ended.outcomes.extend(all);
         }
     }
 
     /// Returns the new content of the file; `None` if it stays as it is.
-    fn text(&mut self, end: &RunEnd) -> Option<Vec<u8>> {
-        if end.summary.flaky_fails {
-            for ended in self.tests.values_mut().flat_map(BTreeMap::values_mut) {
-                ended.is_unexpected |= !ended.flaky.is_empty();
-                ended.outcomes.append(&mut ended.flaky);
-            }
-        }
+    fn text(&self, end: &RunEnd) -> Option<Vec<u8>> {
         let is_complete = end.conclusion().gaps.is_empty();
         match &self.old {
             OldList::Updated(known) => Some(self.updated(known)),

@@ -56,8 +56,6 @@ struct Document<'a> {
     /// What chose the tests, for `runner diff`.
     selection: String,
     counts: JsonCounts,
-    /// Whether flaky tests count as failures.
-    flaky_fails: bool,
     /// Why the run ended early; `None` if it did not.
     stopped: Option<String>,
     /// The tests by verdict.
@@ -247,7 +245,6 @@ impl Json {
             duration_mean: (self.tests > 0).then(|| self.durations / self.tests as f64),
             test_total: self.tests,
             counts: JsonCounts::from(&end.summary),
-            flaky_fails: end.summary.flaky_fails,
             stopped: end.summary.stopped.map(|reason| format!("{reason}{cause}")),
             conclusion: end.conclusion(),
             selection: self.context.selection_with_shard(),
@@ -266,7 +263,7 @@ impl Json {
         };
         match serde_json::to_vec(&document) {
             Ok(bytes) => self.file.write_or_warn(&bytes),
-            Err(error) => notice!("runner: cannot create the JSON results: {error}"),
+            Err(error) => self.file.give_up(&error),
         }
     }
 }
@@ -311,7 +308,7 @@ impl Reporter for Json {
                     report
                         .refuted
                         .iter()
-                        .map(|it| Record::failure(it, &self.context, false)),
+                        .map(|attempt| Record::failure(attempt, &self.context, attempt)),
                 );
                 for top in [&mut self.resident, &mut self.addresses, &mut self.slowest] {
                     top.note(report, &self.context);
@@ -322,7 +319,7 @@ impl Reporter for Json {
                     // As in V8: the failed attempts, and the attempts after them.
                     if !report.as_expected || report.flaky() {
                         self.results
-                            .push(Record::failure(attempt, &self.context, report.flaky()));
+                            .push(Record::failure(attempt, &self.context, report));
                     }
                 }
             }
@@ -405,6 +402,9 @@ pub enum Detail {
         /// True for each run of a flaky test. V8 does not have this field.
         #[serde(skip_serializing_if = "std::ops::Not::not")]
         flaky: bool,
+        /// True for each run of a flaky test that counts as a failure. V8 does not have this field.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        fails_as_flaky: bool,
     },
     /// One of the slowest or largest runs.
     Top {
@@ -418,8 +418,8 @@ pub enum Detail {
 }
 
 impl Record {
-    /// Creates the record of a run that failed, or of one after it. `flaky` is true if the test passed in the end.
-    pub fn failure(report: &TestReport, context: &Context, flaky: bool) -> Self {
+    /// Creates the record of a run that failed, or of one after it. `last` is the attempt with the verdict.
+    pub fn failure(report: &TestReport, context: &Context, last: &TestReport) -> Self {
         let text = |pick: fn(&Output) -> &Captured| {
             report
                 .output
@@ -434,7 +434,8 @@ impl Record {
             error_details: report.difference.clone(),
             why: report.why.clone(),
             doubt: report.doubt().map(String::from),
-            flaky,
+            flaky: last.flaky(),
+            fails_as_flaky: last.fails_as_flaky,
         };
         Self::new(report, context, detail)
     }

@@ -20,7 +20,6 @@ pub struct Junit {
     context: Context,
     cases: Arc<dyn Cases>,
     suite: TestSuite,
-    flaky_fails: bool,
 }
 
 impl Junit {
@@ -32,7 +31,6 @@ impl Junit {
             context,
             cases,
             suite: TestSuite::new(name),
-            flaky_fails: false,
         }
     }
 
@@ -60,7 +58,7 @@ impl Junit {
         if let Some(shortcut) = report.shortcut() {
             case.add_property((shortcut.as_str(), "true"));
         }
-        if report.flaky() && self.flaky_fails {
+        if report.fails_as_flaky {
             case.add_property(("verdict", "FLAKY"));
         }
         case.add_property(("attempt", report.attempt.to_string().as_str()));
@@ -71,7 +69,7 @@ impl Junit {
         }
         // Of a failure, the streams of the first attempt; the others are its reruns. Those of other tests are kept only if
         // that was requested.
-        let is_failure = report.counts_as_failure(self.flaky_fails);
+        let is_failure = report.counts_as_failure();
         let shown = if is_failure {
             report.attempts().next()
         } else {
@@ -94,7 +92,7 @@ impl Junit {
             return status;
         }
         let mut failed = report.failed_attempts();
-        if !report.counts_as_failure(self.flaky_fails) {
+        if !report.counts_as_failure() {
             let mut status = TestCaseStatus::success();
             status.add_reruns(failed.map(|attempt| self.rerun(attempt)));
             return status;
@@ -142,9 +140,9 @@ impl Junit {
         ))
     }
 
-    fn write(&mut self, end: &RunEnd) {
+    fn write(&self, end: &RunEnd) {
         let name = self.suite.name.clone();
-        let mut suite = std::mem::replace(&mut self.suite, TestSuite::new(name.clone()));
+        let mut suite = self.suite.clone();
         for skipped in self.cases.skipped_tests() {
             let mut status = TestCaseStatus::skipped();
             status.set_message(skipped.skip.to_string());
@@ -174,7 +172,7 @@ impl Junit {
                 replace_noncharacters(&mut bytes);
                 self.file.write_or_warn(&bytes);
             }
-            Err(error) => notice!("runner: cannot create the JUnit report: {error}"),
+            Err(error) => self.file.give_up(&error),
         }
     }
 }
@@ -224,7 +222,6 @@ fn replace_noncharacters(xml: &mut [u8]) {
 impl Reporter for Junit {
     fn event(&mut self, event: &Event) {
         match &event.kind {
-            EventKind::RunStarted(header) => self.flaky_fails = header.flaky_fails,
             EventKind::Finished(report) => {
                 let case = self.case(report);
                 self.suite.add_test_case(case);

@@ -2,13 +2,15 @@
 //!
 //! All take their files from [`ReportFiles`], which checks them before the run starts. A [`ReportFile`] is written as a
 //! whole at the run's end, a [`ReportLog`] while the run goes on. A report that cannot be written never ends a run, but it
-//! decides the exit code.
+//! becomes part of the conclusion.
 
 #![allow(
     clippy::disallowed_methods,
     reason = "reports may go to pipes and devices"
 )]
 
+mod delivery;
+mod error;
 pub mod expectations;
 pub mod json;
 pub mod junit;
@@ -18,25 +20,24 @@ pub mod v8_logs;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
 
-use flotilla_messages::{RunEnd, System};
+use flotilla_messages::{Omission, RunEnd, System};
 use flotilla_os::files::{
     check_not_locked, free_name, is_device, is_held_in_place, is_pipe, make_private,
     mark_as_being_written, private_options,
 };
-use flotilla_os::stdio::{
-    names_stream, open_pipe_if_read, standard_stream, wait_for_room, write_to_pipe,
-};
+use flotilla_os::stdio::{names_stream, open_pipe_if_read, standard_stream, wait_for_room};
 use flotilla_os::{Access, PathExt, ReadRoot, WriteRoot};
 use flotilla_suites::{default_test_root, has_suite, is_google_test, suite_of_file};
 
+use self::delivery::{Delivery, Outlet, STALL_TIMEOUT, Sink, no_reader, open_pipe};
+pub use self::error::ReportError;
 use crate::format::counted;
 use crate::printable::on_one_line;
 
-/// The files of all reports of a run: each has its own, and the run's exit code depends on whether all were written.
+/// The files of all reports of a run: each has its own, and the run's conclusion depends on whether all were written.
 #[derive(Debug, Default)]
 pub struct ReportFiles {
     /// The path of each report, as it was named and with all links followed.
@@ -139,6 +140,7 @@ impl ReportFiles {
         };
         let file = open().map_err(|source| ReportError::new(path, source))?;
         Ok(ReportLog {
+            path: path.to_owned(),
             file,
             stalled: false,
             delivery: Arc::clone(&self.delivery),
@@ -180,6 +182,7 @@ impl ReportFiles {
             .try_clone()
             .map_err(|source| ReportError::new(path, source))?;
         Ok(ReportLog {
+            path: path.to_owned(),
             file,
             stalled: false,
             delivery: self.delivery(),
@@ -211,10 +214,43 @@ impl ReportFiles {
             .all(|(path, _)| matches!(standard_stream(path), Ok(Some(_))))
     }
 
-    /// Waits until the reports that go to pipes are read, or `interrupted` ends. Returns whether all reports were
-    /// written. Must be called in a tokio runtime, after the run.
+    /// Returns the paths, without links, of the files that were replaced: reports, lists and expected files.
+    pub fn written(&self) -> Vec<PathBuf> {
+        self.delivery.written()
+    }
+
+    /// Records that a report is lost, for a reason that its file cannot know.
+    pub fn lose(&self, error: &ReportError) {
+        self.delivery.lose(error);
+    }
+
+    /// Returns an omission for each report that is lost so far, in the order of the losses.
+    pub fn lost(&self) -> Vec<Omission> {
+        self.delivery.lost()
+    }
+
+    /// Sends one of the reports that go to devices. Returns false if none is left.
+    pub fn send_to_device(&self) -> bool {
+        self.delivery.send_to_device()
+    }
+
+    /// Sends the reports that go to pipes, and waits until they are read or `interrupted` ends. Must be called in a tokio
+    /// runtime.
+    pub async fn send_to_pipes(&self, interrupted: impl Future<Output = ()>) {
+        self.delivery.send_to_pipes(interrupted).await;
+    }
+
+    /// Sends one of the reports that go to standard output or standard error. Returns false if none is left.
+    pub fn send_to_stream(&self) -> bool {
+        self.delivery.send_to_stream()
+    }
+
+    /// Sends all reports that are not files, for a command without a conclusion. Returns whether all reports were
+    /// written. Must be called in a tokio runtime.
     pub async fn finish(&self, interrupted: impl Future<Output = ()>) -> bool {
-        self.delivery.finish(interrupted).await
+        while self.send_to_device() || self.send_to_stream() {}
+        self.send_to_pipes(interrupted).await;
+        self.lost().is_empty()
     }
 
     fn take(&mut self, path: &Path) -> Result<(), ReportError> {
@@ -275,16 +311,16 @@ impl AddedReport {
             .open(&self.path);
         opened
             .and_then(|mut file| file.write_all(bytes))
-            .map_err(|source| {
-                self.delivery.lose();
-                ReportError::new(&self.path, source)
-            })
+            .map_err(|source| ReportError::new(&self.path, source))
+            .inspect_err(|error| self.delivery.lose(error))
     }
 }
 
 /// The file of a report that is written during the run.
 #[derive(Debug)]
 pub struct ReportLog {
+    /// The file, as it was named.
+    path: PathBuf,
     file: File,
     /// Whether the file is a pipe whose reader was given up.
     stalled: bool,
@@ -337,7 +373,8 @@ impl Write for ReportLog {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.write_patiently(bytes).inspect_err(|error| {
             if error.kind() != io::ErrorKind::Interrupted {
-                self.delivery.lose();
+                let source = io::Error::new(error.kind(), error.to_string());
+                self.delivery.lose(&ReportError::new(&self.path, source));
             }
         })
     }
@@ -350,53 +387,16 @@ impl Write for ReportLog {
 /// The number of links that the kernel follows in one path.
 const MAX_LINKS: u32 = 40;
 
-/// Why a report cannot be written.
-#[derive(Debug, thiserror::Error)]
-pub enum ReportError {
-    /// The system does not allow it.
-    #[error("cannot write {}: {source}", path.display())]
-    System {
-        /// The file, as it was named.
-        path: PathBuf,
-        /// The system's error.
-        source: io::Error,
-    },
-    /// Another report goes to the same file.
-    #[error("cannot write two reports to one file: {} and {}", first.display(), second.display())]
-    Shared {
-        /// The file, as it was named for the first report ...
-        first: PathBuf,
-        /// ... and for the second one.
-        second: PathBuf,
-    },
-    /// The file is what the text says, and no report.
-    #[error("will not write to '{}': it is {}", .0.display(), .1)]
-    OwnFile(PathBuf, String),
-    /// The file of `--write-expectations` is one of `--expectations`, in another form than the list that is written.
-    #[error(
-        "cannot write a plain list to {}: --expectations would read it in another format; choose another \
-         name, such as known.txt",
-        .0.display()
-    )]
-    OtherForm(PathBuf),
-}
-
-impl ReportError {
-    /// Creates an error from the system's error for this file or directory.
-    pub fn new(path: &Path, source: io::Error) -> Self {
-        Self::System {
-            path: path.to_owned(),
-            source,
-        }
-    }
-}
-
-/// A file that is written at the run's end.
+/// A file that is written at the run's end, and again if the conclusion changes after that.
 #[derive(Debug)]
 pub struct ReportFile {
     /// The file, as it was named.
     path: PathBuf,
     target: Target,
+    /// Whether the file has a version of this report.
+    is_written: AtomicBool,
+    /// Whether writing has failed. It is not tried again.
+    is_lost: AtomicBool,
     delivery: Arc<Delivery>,
 }
 
@@ -405,11 +405,8 @@ pub struct ReportFile {
 enum Target {
     /// A file at this path, which is no link, or none yet. It is replaced as a whole.
     Replaced(PathBuf),
-    /// Standard output, standard error or a device.
-    Open(File),
-    /// A pipe. If it had a reader when it was checked, it stays open: otherwise the reader would take the check for the
-    /// whole report.
-    Pipe(Option<File>),
+    /// Anything else, which takes a report only once.
+    Once(Arc<Outlet>),
 }
 
 impl ReportFile {
@@ -431,12 +428,14 @@ impl ReportFile {
         Ok(Self {
             path: path.to_owned(),
             target,
+            is_written: AtomicBool::new(false),
+            is_lost: AtomicBool::new(false),
             delivery,
         })
     }
 
-    /// Writes the whole file. It is written under another name and then renamed, so that nobody sees half a report. If
-    /// it is a pipe, it is written when the run is over: its reader may take its time.
+    /// Writes the whole file. It is written under another name and then renamed, so that nobody sees half a report. A
+    /// pipe, a device or a standard stream gets only the last version, when [`ReportFiles`] sends it.
     ///
     /// # Errors
     /// [`ReportError`] with the system's error.
@@ -459,28 +458,38 @@ impl ReportFile {
         self.write_with(bytes, Access::Private)
     }
 
+    /// Tells the user why the report cannot be made, and counts it as lost.
+    pub fn give_up(&self, reason: &dyn std::fmt::Display) {
+        if !self.is_lost.swap(true, Ordering::Relaxed) {
+            let source = io::Error::other(reason.to_string());
+            self.delivery.fail(&self.path, source);
+        }
+    }
+
     fn write_with(&self, bytes: &[u8], access: Access) -> Result<(), ReportError> {
-        let written = match &self.target {
-            Target::Replaced(path) => replace(path, bytes, access),
-            Target::Open(file) => match (&*file).write_all(bytes) {
-                // The reader of standard output has closed the pipe.
-                Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
-                written => written,
-            },
-            Target::Pipe(held) => {
-                let held = held.as_ref().and_then(|pipe| pipe.try_clone().ok());
-                self.delivery.add(PipeReport {
-                    path: self.path.clone(),
-                    held,
-                    bytes: bytes.to_vec(),
-                });
-                Ok(())
+        if self.is_lost() {
+            return Ok(());
+        }
+        let path = match &self.target {
+            Target::Replaced(path) => path,
+            Target::Once(outlet) => {
+                self.delivery.hold(outlet, bytes);
+                return Ok(());
             }
         };
-        written.map_err(|source| {
-            self.delivery.lose();
-            ReportError::new(&self.path, source)
-        })
+        let has_earlier_version = self.is_written.swap(true, Ordering::Relaxed);
+        let Err(source) = replace(path, bytes, access) else {
+            self.delivery.note_written(path);
+            return Ok(());
+        };
+        if has_earlier_version {
+            // That version has a conclusion which no longer holds.
+            self.discard_old();
+        }
+        self.is_lost.store(true, Ordering::Relaxed);
+        let error = ReportError::new(&self.path, source);
+        self.delivery.lose(&error);
+        Err(error)
     }
 
     /// Removes what the file has now. One that cannot be removed, because it is mounted there or open, is emptied.
@@ -491,6 +500,11 @@ impl ReportFile {
             // If this fails, so does writing the report, which says why.
             let _ = fs::write(path, "");
         }
+    }
+
+    /// Whether writing has failed.
+    pub fn is_lost(&self) -> bool {
+        self.is_lost.load(Ordering::Relaxed)
     }
 
     /// Returns the file's path, as it was named.
@@ -515,14 +529,16 @@ impl ReportFile {
 
 impl Target {
     fn new(path: &Path) -> io::Result<Self> {
+        let once = |sink| Self::Once(Outlet::new(path, sink));
         if let Some(file) = standard_stream(path)? {
-            return Ok(Self::Open(file));
+            return Ok(once(Sink::Stream(file)));
         }
         match fs::metadata(path).map(|meta| meta.file_type()) {
             Ok(kind) if kind.is_dir() => Err(io::ErrorKind::IsADirectory.into()),
-            Ok(kind) if is_pipe(kind) => open_pipe_if_read(path).map(Self::Pipe),
+            Ok(kind) if is_pipe(kind) => Ok(once(Sink::Pipe(open_pipe_if_read(path)?))),
             Ok(kind) if !kind.is_file() => {
-                OpenOptions::new().write(true).open(path).map(Self::Open)
+                let device = OpenOptions::new().write(true).open(path)?;
+                Ok(once(Sink::Device(device)))
             }
             _ => {
                 let path = followed(path);
@@ -597,115 +613,6 @@ pub fn refuse_links(root: &ReadRoot, path: &Path) -> io::Result<()> {
         ));
     }
     Ok(())
-}
-
-/// How long a report waits for a process that opens its pipe for reading, once the run is over.
-const READER_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long the reader of a pipe may leave it full.
-const STALL_TIMEOUT: Duration = Duration::from_secs(10);
-/// The time between two attempts to open a pipe that has no reader.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
-
-/// The delivery of a run's reports.
-#[derive(Debug, Default)]
-pub(crate) struct Delivery {
-    lost: AtomicBool,
-    waiting: Mutex<Vec<PipeReport>>,
-}
-
-impl Delivery {
-    /// Records that a report was not written, or not as a whole.
-    pub(crate) fn lose(&self) {
-        self.lost.store(true, Ordering::Relaxed);
-    }
-
-    /// Keeps a report until [`Delivery::finish`].
-    pub(crate) fn add(&self, report: PipeReport) {
-        self.waiting
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .push(report);
-    }
-
-    /// Writes the reports that were kept, all at a time, until `interrupted` ends. Returns whether all reports of the
-    /// run were written.
-    pub(crate) async fn finish(&self, interrupted: impl Future<Output = ()>) -> bool {
-        let waiting =
-            std::mem::take(&mut *self.waiting.lock().unwrap_or_else(PoisonError::into_inner));
-        let reports: Vec<_> = waiting
-            .into_iter()
-            .map(|report| tokio::spawn(report.write()))
-            .collect();
-        let all = async {
-            for report in reports {
-                if !report.await.unwrap_or(false) {
-                    self.lose();
-                }
-            }
-        };
-        tokio::select! {
-            () = all => {}
-            () = interrupted => {
-                notice!("runner: interrupted before all reports were read");
-                self.lose();
-            }
-        }
-        !self.lost.load(Ordering::Relaxed)
-    }
-}
-
-/// A report for the reader of a pipe.
-#[derive(Debug)]
-pub(crate) struct PipeReport {
-    pub(crate) path: PathBuf,
-    /// The pipe, if it had a reader when it was checked.
-    pub(crate) held: Option<File>,
-    pub(crate) bytes: Vec<u8>,
-}
-
-impl PipeReport {
-    /// Writes the report; returns false after printing why that failed.
-    async fn write(self) -> bool {
-        let path = self.path.clone();
-        self.try_write()
-            .await
-            .inspect_err(|error| notice!("runner: cannot write {}: {error}", path.display()))
-            .is_ok()
-    }
-
-    async fn try_write(self) -> io::Result<()> {
-        let until = Instant::now() + READER_TIMEOUT;
-        let mut opened = self.held;
-        let pipe = loop {
-            match opened {
-                Some(pipe) => break pipe,
-                None if Instant::now() >= until => return Err(no_reader()),
-                None => tokio::time::sleep(POLL_INTERVAL).await,
-            }
-            opened = open_pipe_if_read(&self.path)?;
-        };
-        if !write_to_pipe(pipe, &self.bytes, STALL_TIMEOUT).await? {
-            return Err(no_reader());
-        }
-        Ok(())
-    }
-}
-
-/// Opens a pipe for writing without blocking. Waits a few seconds for its reader.
-fn open_pipe(path: &Path) -> io::Result<File> {
-    let until = Instant::now() + READER_TIMEOUT;
-    while Instant::now() < until {
-        match open_pipe_if_read(path)? {
-            Some(pipe) => return Ok(pipe),
-            None => std::thread::sleep(POLL_INTERVAL),
-        }
-    }
-    Err(no_reader())
-}
-
-/// The error of a pipe whose reader is missing or has stalled.
-fn no_reader() -> io::Error {
-    io::Error::other("no process is reading this pipe")
 }
 
 #[cfg(test)]

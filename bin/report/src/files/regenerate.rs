@@ -17,7 +17,8 @@ use flotilla_messages::{
 };
 use flotilla_os::{Access, PathExt, WriteRoot};
 
-use super::{Delivery, ReportError, ReportFiles, followed, is_protected, outlook, replace};
+use super::delivery::Delivery;
+use super::{ReportError, ReportFiles, followed, is_protected, outlook, replace};
 use crate::console::Console;
 use crate::context::Context;
 use crate::format::counted;
@@ -180,7 +181,7 @@ impl Regenerate {
     }
 
     fn refuse(&self, error: &ReportError) {
-        self.delivery.lose();
+        self.delivery.lose(error);
         notice!("runner: {error}");
     }
 
@@ -193,18 +194,14 @@ impl Regenerate {
         }
         let mut changed = 0;
         let counts = &end.summary.counts;
-        let mut unmended = counts.unexpected
-            + if end.summary.flaky_fails {
-                counts.flaky
-            } else {
-                0
-            };
+        let mut unmended = counts.unexpected + counts.flaky_failures;
         for (path, wanted) in std::mem::take(&mut self.files) {
             let Wanted::New(new) = wanted else { continue };
             let verb = if path.exists() { "Updated" } else { "Created" };
             match write_expected(self.root_of(&path), &path, &new) {
                 Ok(()) => {
                     changed += 1;
+                    self.delivery.note_written(&path);
                     unmended =
                         unmended.saturating_sub(self.mended.remove(&path).unwrap_or_default());
                     let shown = path.strip_prefix(&self.context.root).unwrap_or(&path);

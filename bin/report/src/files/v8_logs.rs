@@ -200,7 +200,7 @@ impl Flakiness {
                 .attempts()
                 .map(|attempt| attempt.duration().as_secs_f64())
                 .collect(),
-            is_unexpected: !report.as_expected,
+            is_unexpected: report.counts_as_failure(),
             is_flaky: report.flaky(),
         };
         self.tests.insert(
@@ -229,7 +229,7 @@ impl Flakiness {
         };
         match serde_json::to_vec(&document) {
             Ok(bytes) => self.file.write_or_warn(&bytes),
-            Err(error) => notice!("runner: cannot create the flakiness results: {error}"),
+            Err(error) => self.file.give_up(&error),
         }
     }
 }
@@ -242,9 +242,6 @@ impl Reporter for Flakiness {
             EventKind::RunFinished(end) => {
                 // The format's word for results that are incomplete, whatever the reason.
                 self.interrupted = !end.conclusion().gaps.is_empty();
-                for test in self.tests.values_mut() {
-                    test.is_unexpected |= test.is_flaky && end.summary.flaky_fails;
-                }
                 self.write();
             }
             _ => {}

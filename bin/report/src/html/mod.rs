@@ -5,6 +5,7 @@
 //! table, and times are microseconds. Budgets keep the file small even if all tests fail. Its policy lets nothing run or
 //! load but the embedded script and styles.
 
+pub mod from_record;
 #[cfg(test)]
 mod tests;
 

@@ -293,7 +293,6 @@ impl Merger {
         all.duration_ns = all.duration_ns.max(end.duration_ns);
         all.not_run = all.not_run.saturating_add(end.not_run);
         all.all_listed &= end.all_listed;
-        all.flaky_fails |= end.flaky_fails;
         all.timeout_fails |= end.timeout_fails;
         all.infrastructure_errors.extend(end.infrastructure_errors);
         all.peers.extend(end.peers);

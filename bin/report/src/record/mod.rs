@@ -15,13 +15,13 @@ mod writer;
 use std::io;
 use std::path::{Path, PathBuf};
 
-pub use form::run::{RerunForm, RunBrief, RunInfo, ShardForm};
+pub use form::run::{OptionValues, RequestForm, RerunForm, RunBrief, RunInfo, ShardForm};
 pub use form::{os_string, text_of};
 pub use merge::{import, merge};
 pub use reader::{RecordedCases, RunReader, RunState};
 pub use secrets::Secrets;
 pub use store::{RecordFile, RecordStore, RunRef, export};
-pub use writer::{Encoder, LogEnd, LogWriter, RunFacts};
+pub use writer::{Encoder, LogTail, LogWriter, RunFacts};
 
 #[cfg(feature = "schemas")]
 pub use form::EventLine;

@@ -40,6 +40,8 @@ pub struct RunReader {
     started: SystemTime,
     /// The first line, until it is taken.
     first: Option<EventLine>,
+    /// The last line, if the log does not have it yet.
+    pending_end: Option<Vec<u8>>,
     number: Option<u64>,
     is_own: bool,
     state: RunState,
@@ -122,6 +124,7 @@ impl RunReader {
             start: *start,
             started,
             first,
+            pending_end: None,
             number: None,
             is_own: false,
             state: RunState::Running,
@@ -145,6 +148,15 @@ impl RunReader {
         let quoted = serde_json::Value::from(text).to_string();
         Self {
             wanted: quoted[1..quoted.len() - 1].to_owned(),
+            ..self
+        }
+    }
+
+    /// Reads a log that lacks only its [last line](super::LogTail::last_line) as if it had this one.
+    #[must_use]
+    pub fn ending_with(self, line: Vec<u8>) -> Self {
+        Self {
+            pending_end: Some(line),
             ..self
         }
     }
@@ -276,7 +288,15 @@ impl RunReader {
         // Until a whole line is read, the log counts as cut off. So the end of the file and any error leave it so.
         self.state = RunState::Cut;
         let line = loop {
-            match self.lines.advance()? {
+            let next = self.lines.advance()?;
+            if next != NextLine::Read
+                && let Some(line) = self.pending_end.take()
+            {
+                self.lines.line = line;
+                self.state = RunState::Finished;
+                return self.lines.parse();
+            }
+            match next {
                 NextLine::Read => {}
                 NextLine::NotYet => break None,
                 NextLine::End => return Ok(None),

@@ -2,15 +2,16 @@
 //!
 //! The main thread only passes events on. The thread `log` encodes them, once, and compresses them into the record. The
 //! thread `events` writes the file of `--events`, so that its reader holds up neither the run nor the record.
+//!
+//! The last line has the conclusion, which depends on whether the other reports could be written. So it is held back, and
+//! written through a [`LogTail`] when that is known.
 
-use std::cell::Cell;
 use std::io::{self, Write};
 use std::path::PathBuf;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender, SyncSender, TrySendError};
-use std::thread::{self, JoinHandle, Thread};
+use std::thread::{self, Thread};
 use std::time::{Duration, SystemTime};
 
 use flotilla_messages::{
@@ -37,16 +38,7 @@ const MAX_BACKLOG_BYTES: usize = 64 << 20;
 /// The threads that write a log.
 pub struct LogWriter {
     queue: EventQueue,
-    end: oneshot::Receiver<LogEnd>,
-}
-
-/// What went wrong with a log.
-#[derive(Debug, Default)]
-pub struct LogEnd {
-    /// Why the record is incomplete.
-    pub record: Option<RecordError>,
-    /// Why the file of `--events` is incomplete.
-    pub events: Option<io::Error>,
+    tail: oneshot::Receiver<LogTail>,
 }
 
 impl LogWriter {
@@ -62,14 +54,15 @@ impl LogWriter {
         let sinks = Sinks {
             record,
             events: events.map(Spool::start).transpose()?,
-            end: LogEnd::default(),
+            record_error: None,
+            events_error: None,
         };
         let (sender, receiver) = mpsc::sync_channel(MAX_WAITING_EVENTS);
-        let (ended, end) = oneshot::channel();
+        let (ended, tail) = oneshot::channel();
         let write = move || {
-            let end = sinks.run(&encoder, &receiver);
+            let sinks = sinks.run(&encoder, &receiver);
             // Nobody waits for the end of the log after a signal.
-            let _ = ended.send(end);
+            let _ = ended.send(LogTail { encoder, sinks });
         };
         let thread = thread::Builder::new()
             .name("log".into())
@@ -77,12 +70,8 @@ impl LogWriter {
             .thread()
             .clone();
         Ok(Self {
-            queue: EventQueue {
-                sender,
-                thread,
-                latest: Rc::default(),
-            },
-            end,
+            queue: EventQueue { sender, thread },
+            tail,
         })
     }
 
@@ -91,30 +80,77 @@ impl LogWriter {
         Box::new(self.queue.clone())
     }
 
-    /// Ends the log of a run that broke off for this reason, unless it has its end.
-    pub fn break_off(&self, cause: String) {
-        let at = SystemTime::now();
-        let (elapsed, stats) = self.queue.latest.get().unwrap_or_default();
-        if self.queue.latest.get().is_none() {
-            self.queue.send(Event {
-                at,
-                elapsed,
-                stats,
-                kind: EventKind::RunStarted(Box::default()),
-            });
+    /// Waits until the record has all but its last line; `None` if the thread has died. The reporter must have got the
+    /// end of the run.
+    pub async fn into_tail(self) -> Option<LogTail> {
+        self.tail.await.ok()
+    }
+}
+
+/// A log that lacks only its last line.
+pub struct LogTail {
+    encoder: Encoder,
+    sinks: Sinks,
+}
+
+impl LogTail {
+    /// Returns the last line of a run with this last event.
+    pub fn last_line(&self, end: &Event) -> Vec<u8> {
+        let mut line = Vec::new();
+        if let EventKind::RunFinished(run) = &end.kind {
+            let body = self.encoder.end(RunEnd::clone(run));
+            self.encoder
+                .write_line(body, end.at, end.elapsed, end.stats, &mut line);
         }
-        let kind = EventKind::RunFinished(Box::new(RunEnd::broken(stats, elapsed, cause)));
-        self.queue.send(Event {
-            at,
-            elapsed,
-            stats,
-            kind,
-        });
+        line
     }
 
-    /// Waits until the log is written, which must have its end; `None` if the thread has died.
-    pub async fn finish(self) -> Option<LogEnd> {
-        self.end.await.ok()
+    /// Returns why the record is incomplete, if it is.
+    pub fn record_error(&self) -> Option<&RecordError> {
+        self.sinks.record_error.as_ref()
+    }
+
+    /// Waits until the file of `--events` has all lines so far.
+    ///
+    /// # Errors
+    /// Why the file is incomplete. Nothing more is written to it then.
+    pub async fn flush_events(&mut self) -> io::Result<()> {
+        if let Some(error) = self.sinks.events_error.take() {
+            return Err(error);
+        }
+        // If the caller gives up waiting, the file stays taken away.
+        if let Some(spool) = self.sinks.events.take() {
+            self.sinks.events = Some(spool.flush().await?);
+        }
+        Ok(())
+    }
+
+    /// Writes the last line to the file of `--events`.
+    ///
+    /// # Errors
+    /// Why the file is incomplete.
+    pub async fn end_events(&mut self, end: &Event) -> io::Result<()> {
+        if let Some(spool) = &self.sinks.events {
+            spool.send(&self.last_line(end))?;
+        }
+        self.flush_events().await
+    }
+
+    /// Writes the last line to the record.
+    ///
+    /// # Errors
+    /// Why the record is incomplete.
+    pub fn end_record(self, end: &Event) -> Result<(), RecordError> {
+        let line = self.last_line(end);
+        if let Some(error) = self.sinks.record_error {
+            return Err(error);
+        }
+        let Some(mut record) = self.sinks.record else {
+            return Ok(());
+        };
+        record.write(&line)?;
+        // The record repeats its last line in a trailer.
+        record.finish(&line, 0)
     }
 }
 
@@ -124,17 +160,14 @@ struct EventQueue {
     /// Events are boxed, since the channel takes memory for all its slots at once.
     sender: SyncSender<Box<Event>>,
     thread: Thread,
-    /// The time and the counts of the latest event.
-    latest: Rc<Cell<Option<(Duration, RunStats)>>>,
 }
 
 impl EventQueue {
     fn send(&self, event: Event) {
         let ends = is_last(&event);
-        self.latest.set(Some((event.elapsed, event.stats)));
         if let Err(TrySendError::Full(event)) = self.sender.try_send(Box::new(event)) {
             self.thread.unpark();
-            // If the thread has died, `finish` says so.
+            // If the thread has died, `into_tail` says so.
             let _ = self.sender.send(event);
         }
         if ends {
@@ -162,11 +195,12 @@ impl Reporter for EventQueue {
 struct Sinks {
     record: Option<RecordFile>,
     events: Option<Spool>,
-    end: LogEnd,
+    record_error: Option<RecordError>,
+    events_error: Option<io::Error>,
 }
 
 impl Sinks {
-    fn run(mut self, encoder: &Encoder, events: &Receiver<Box<Event>>) -> LogEnd {
+    fn run(mut self, encoder: &Encoder, events: &Receiver<Box<Event>>) -> Self {
         let mut lines = Vec::new();
         let mut next = events.recv();
         while let Ok(event) = next {
@@ -191,27 +225,19 @@ impl Sinks {
                 }
             };
         }
-        // The record repeats its last line in a trailer. `encode` never takes that line away, so it is still here.
-        let last = lines
-            .split_inclusive(|byte| *byte == b'\n')
-            .next_back()
-            .unwrap_or_default()
-            .to_vec();
+        // `encode` never takes the last line away, so it is still here to be held back.
+        let last = lines.split_inclusive(|byte| *byte == b'\n').next_back();
+        lines.truncate(lines.len() - last.map_or(0, <[u8]>::len));
         self.write(&mut lines);
-        LogEnd {
-            record: self
-                .end
-                .record
-                .or_else(|| self.record?.finish(&last, 0).err()),
-            events: self.end.events.or_else(|| self.events?.finish().err()),
-        }
+        self.on_record(RecordFile::flush);
+        self
     }
 
     /// Takes the lines away. Readers of the record see them after a flush, or when they fill a block.
     fn write(&mut self, lines: &mut Vec<u8>) {
         if let Some(Err(error)) = self.events.as_ref().map(|events| events.send(lines)) {
             self.events = None;
-            self.end.events = Some(error);
+            self.events_error = Some(error);
         }
         self.on_record(|file| file.write(lines));
         lines.clear();
@@ -220,44 +246,52 @@ impl Sinks {
     fn on_record(&mut self, operation: impl FnOnce(&mut RecordFile) -> Result<(), RecordError>) {
         if let Some(Err(error)) = self.record.as_mut().map(operation) {
             self.record = None;
-            self.end.record = Some(error);
+            self.record_error = Some(error);
         }
     }
 }
 
 /// The way to the thread `events`.
 struct Spool {
-    sender: Sender<Vec<u8>>,
+    sender: Sender<SpoolOrder>,
     /// The size of what is not written yet.
     backlog: Arc<AtomicUsize>,
-    thread: JoinHandle<io::Result<()>>,
+    /// The error at which the thread has ended.
+    failure: oneshot::Receiver<io::Error>,
+}
+
+/// What the thread `events` is to do.
+enum SpoolOrder {
+    Write(Vec<u8>),
+    /// It answers when it has written all earlier lines.
+    Confirm(oneshot::Sender<()>),
 }
 
 impl Spool {
     fn start(mut file: Box<dyn Write + Send>) -> io::Result<Self> {
-        let (sender, receiver) = mpsc::channel::<Vec<u8>>();
+        let (sender, receiver) = mpsc::channel();
+        let (failed, failure) = oneshot::channel();
         let backlog = Arc::new(AtomicUsize::new(0));
         let left = Arc::clone(&backlog);
-        let thread = thread::Builder::new()
+        thread::Builder::new()
             .name("events".into())
             .spawn(move || {
-                for lines in receiver {
-                    file.write_all(&lines)?;
-                    left.fetch_sub(lines.len(), Ordering::Relaxed);
+                if let Err(error) = follow_orders(&receiver, &mut *file, &left) {
+                    let _ = failed.send(error);
                 }
-                Ok(())
             })?;
         Ok(Self {
             sender,
             backlog,
-            thread,
+            failure,
         })
     }
 
-    /// Fails if the reader is too far behind. An error of the thread comes with [`Self::finish`].
+    /// Fails if the reader is too far behind. An error of the thread comes with [`Self::flush`].
     fn send(&self, lines: &[u8]) -> io::Result<()> {
         let backlog = self.backlog.fetch_add(lines.len(), Ordering::Relaxed);
-        if self.sender.send(lines.to_vec()).is_ok() && backlog > MAX_BACKLOG_BYTES {
+        let is_sent = self.sender.send(SpoolOrder::Write(lines.to_vec())).is_ok();
+        if is_sent && backlog > MAX_BACKLOG_BYTES {
             return Err(io::Error::other(format!(
                 "its reader was more than {} MiB behind",
                 MAX_BACKLOG_BYTES >> 20
@@ -266,12 +300,37 @@ impl Spool {
         Ok(())
     }
 
-    fn finish(self) -> io::Result<()> {
-        drop(self.sender);
-        self.thread
-            .join()
-            .unwrap_or_else(|_| Err(io::Error::other("its thread has died")))
+    /// Waits until all lines are written.
+    async fn flush(self) -> io::Result<Self> {
+        let (confirm, confirmed) = oneshot::channel();
+        // A thread that has ended drops the order, which ends the wait below.
+        let _ = self.sender.send(SpoolOrder::Confirm(confirm));
+        if confirmed.await.is_ok() {
+            return Ok(self);
+        }
+        let failure = self.failure.await;
+        Err(failure.unwrap_or_else(|_| io::Error::other("its thread has died")))
     }
+}
+
+/// The work of the thread `events`.
+fn follow_orders(
+    orders: &Receiver<SpoolOrder>,
+    file: &mut dyn Write,
+    backlog: &AtomicUsize,
+) -> io::Result<()> {
+    for order in orders {
+        match order {
+            SpoolOrder::Write(lines) => {
+                file.write_all(&lines)?;
+                backlog.fetch_sub(lines.len(), Ordering::Relaxed);
+            }
+            SpoolOrder::Confirm(confirm) => {
+                let _ = confirm.send(());
+            }
+        }
+    }
+    Ok(())
 }
 
 /// The maximum size of all outputs in a line. JSON takes up to six bytes for one.
@@ -326,15 +385,7 @@ impl Encoder {
 
         let mut write = |body| {
             between(out);
-            let start = out.len();
-            let line = EventLine {
-                body,
-                counts: stats.into(),
-                time_us: micros(at),
-                elapsed_ns: nanos(elapsed),
-            };
-            line.write(out);
-            self.secrets.hide(out, start);
+            self.write_line(body, at, elapsed, stats, out);
         };
         let cases = self.facts.cases();
         let body = match kind {
@@ -383,13 +434,36 @@ impl Encoder {
                         id,
                     }));
                 }
-                LineBody::RunFinished(EndForm {
-                    not_understood: self.facts.not_understood(),
-                    ..EndForm::new(*end)
-                })
+                self.end(*end)
             }
         };
         write(body);
+    }
+
+    fn write_line(
+        &self,
+        body: LineBody,
+        at: SystemTime,
+        elapsed: Duration,
+        stats: RunStats,
+        out: &mut Vec<u8>,
+    ) {
+        let start = out.len();
+        let line = EventLine {
+            body,
+            counts: stats.into(),
+            time_us: micros(at),
+            elapsed_ns: nanos(elapsed),
+        };
+        line.write(out);
+        self.secrets.hide(out, start);
+    }
+
+    fn end(&self, end: RunEnd) -> LineBody {
+        LineBody::RunFinished(EndForm {
+            not_understood: self.facts.not_understood(),
+            ..EndForm::new(end)
+        })
     }
 
     fn result(&self, mut report: TestReport) -> Box<ResultForm> {

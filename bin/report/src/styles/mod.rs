@@ -124,13 +124,16 @@ pub fn stop_announcement(reason: StopReason) -> &'static str {
     match reason {
         StopReason::Interrupted => "Interrupted: stopping tests (press again to kill them).",
         StopReason::Terminated => "Terminated: stopping tests.",
-        StopReason::TotalTimeout => "Total timeout reached (--total-timeout-sec): stopping tests.",
+        StopReason::TotalTimeout | StopReason::NoTimeLeft => {
+            "Total timeout reached (--total-timeout-sec): stopping tests."
+        }
         // The option is not named: --until-fail stops there as well.
         StopReason::TooManyFailures(1) => "Stopping after the first failure.",
         StopReason::TooManyFailures(_) => "Too many failures, exiting (--max-fail).",
         StopReason::EngineChanged => {
-            "The engine has changed: stopping tests (--changing-inputs=allow goes on)."
+            "The engine has changed: stopping tests (changing-inputs = \"allow\" in runner.toml goes on)."
         }
+        StopReason::NothingToRerun => "No tests to rerun.",
         StopReason::Broken | StopReason::Infrastructure | StopReason::CouldNotStart { .. } => {
             "The run cannot continue: stopping tests."
         }

@@ -20,7 +20,6 @@ pub struct Tap {
     held: Option<String>,
     has_plan: bool,
     done: u64,
-    flaky_fails: bool,
 }
 
 impl Tap {
@@ -43,7 +42,6 @@ impl Tap {
             held: Some(String::new()),
             has_plan: false,
             done: 0,
-            flaky_fails: false,
         }
     }
 
@@ -82,14 +80,13 @@ impl Tap {
 impl Reporter for Tap {
     fn event(&mut self, event: &Event) {
         match &event.kind {
-            EventKind::RunStarted(header) => self.flaky_fails = header.flaky_fails,
             EventKind::Listed {
                 tests,
                 complete: true,
             } => self.release(Some(*tests)),
             EventKind::Finished(report) => {
                 self.done += 1;
-                self.add(&test_point(self.done, report, self.flaky_fails));
+                self.add(&test_point(self.done, report));
                 if self.done > MAX_HELD {
                     self.release(None);
                 }
@@ -102,7 +99,7 @@ impl Reporter for Tap {
 }
 
 /// Formats a verdict with its YAML block.
-fn test_point(number: u64, report: &TestReport, flaky_fails: bool) -> String {
+fn test_point(number: u64, report: &TestReport) -> String {
     let name = if report.name.variation() == "default" {
         report.name.path()
     } else {
@@ -111,7 +108,7 @@ fn test_point(number: u64, report: &TestReport, flaky_fails: bool) -> String {
     let name = on_one_line(&name).replace('\\', r"\\").replace('#', r"\#");
     let case = report.case.as_ref();
     let is_excused = case.is_some_and(|case| case.excuses(report.outcome));
-    let is_failure = report.counts_as_failure(flaky_fails);
+    let is_failure = report.counts_as_failure();
     let is_ok = !is_failure && !is_excused;
     let directive = match report.skip_reason() {
         Some(reason) => format!(" # skip {}", on_one_line(reason)),

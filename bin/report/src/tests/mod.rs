@@ -154,7 +154,6 @@ fn steps(stop: StopReason) -> Vec<(u64, Step)> {
 
 fn header() -> RunHeader {
     RunHeader {
-        flaky_fails: false,
         local_only: None,
         name_part: None,
         builds: vec![BuildHeader {
@@ -192,7 +191,6 @@ fn summary(stop: StopReason) -> Summary {
         listing_complete: true,
         stopped: Some(stop),
         elapsed: Duration::from_millis(11_600),
-        flaky_fails: false,
         timeout_fails: true,
     }
 }

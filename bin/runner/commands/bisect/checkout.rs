@@ -19,7 +19,7 @@ use flotilla_os::process::{
 use flotilla_os::terminal::TypedKeys;
 
 use super::{BisectError, say};
-use crate::helper_process;
+use flotilla_run::helper_commands;
 
 /// The number of bytes that are kept of what a command prints: enough for the events of a run.
 const MAX_OUTPUT: usize = 256 << 20;
@@ -81,7 +81,7 @@ impl Checkout {
             }
         })?;
         signals.arm();
-        let reaper = helper_process::reaper_command(&std::env::current_exe()?);
+        let reaper = helper_commands::reaper_command(&std::env::current_exe()?);
         let launcher = |dir: PathBuf| Launcher::new(dir.into(), std::env::vars_os().collect());
         let here = launcher(std::env::current_dir()?);
         let mut checkout = Self {

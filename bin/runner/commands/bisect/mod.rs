@@ -14,24 +14,25 @@ use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::{Arg, Args, Command, CommandFactory};
+use clap::{ArgMatches, Args, Command, CommandFactory};
 use flotilla_messages::{EventKind, ExitCode, Outcome, Output, StopReason, System};
 use flotilla_os::process::ProcessError;
 use flotilla_os::process::reaper::ReaperError;
 use flotilla_report::Console;
+use flotilla_report::diff::{Results, Seen};
 use flotilla_report::format::counted;
 use flotilla_report::record::{RecordStore, RunReader, RunRef};
+use flotilla_run::plan::TreeSetup;
+use flotilla_run::request::Environment;
+use flotilla_run::tree::left_out;
 use flotilla_suites::Repeats;
 
 use self::checkout::{Checkout, Mark, Progress};
 use self::confidence::FailureRate;
-use super::diff::{Results, Seen};
-use super::{CommandError, from_matches, shown_under};
-use crate::runner::cli::{Cli, heading, rerun_command};
-use crate::runner::error::AppError;
-use crate::runner::session::interrupt_exit_code;
-use crate::runner::tree::{self, left_out};
-use crate::runner::{self, config};
+use super::error::CommandError;
+use crate::runner::args::help::{heading, shown_under};
+use crate::runner::args::{self, from_matches};
+use crate::runner::resolve::{Mode, resolve, tell};
 
 /// The numbers of runs by which the failure rate is measured, until enough of them have failed.
 const MEASURING_ROUNDS: [u32; 7] = [1, 9, 20, 30, 40, 100, 300];
@@ -106,7 +107,7 @@ impl BisectError {
     /// Tells whether another command line may help.
     pub fn exit_code(&self) -> ExitCode {
         match self {
-            Self::Interrupted(reason) => interrupt_exit_code(*reason),
+            Self::Interrupted(reason) => reason.signal_exit_code(),
             Self::Prepare(_) | Self::Reaper(_) | Self::Start(_) | Self::Git { .. } => {
                 ExitCode::Broken
             }
@@ -115,9 +116,16 @@ impl BisectError {
     }
 }
 
+impl From<BisectError> for CommandError {
+    fn from(error: BisectError) -> Self {
+        let code = error.exit_code();
+        Self::Own(Box::new(error), code)
+    }
+}
+
 /// The command line: that of a run, with [`BisectArgs`].
 pub(super) fn command() -> Command {
-    BisectArgs::augment_args(Cli::command())
+    BisectArgs::augment_args(args::Args::command())
         .name("runner bisect")
         .bin_name("runner bisect")
         .override_usage("runner bisect [OPTIONS] <TESTS>... --build <COMMAND>")
@@ -138,41 +146,29 @@ pub(super) fn command() -> Command {
 }
 
 /// Runs the subcommand.
-pub(super) fn main(words: Vec<OsString>) -> Result<ExitCode, CommandError> {
-    let mut command = command();
-    let matches = command
-        .try_get_matches_from_mut(words)
-        .unwrap_or_else(|error| error.exit());
-    let mut cli: Cli = from_matches(&matches);
-    runner::start_logging();
-    let (root, settings) = tree::enter(&mut cli, &config::tell)?;
-    if root.is_confined() {
+pub(super) fn main(
+    matches: &ArgMatches,
+    environment: &Environment,
+) -> Result<ExitCode, CommandError> {
+    let args: args::Args = from_matches(matches);
+    let request = resolve(&args, &Mode::Once, environment, &tell)?;
+    if request.subject.is_confined() {
         return Err(BisectError::Option(
             "--sandbox or --untrusted-tree: it runs the tree's build as you".into(),
         )
         .into());
     }
-    let is_lost = |arg: &&Arg| {
-        arg.get_help_heading() != Some(heading::BISECTION)
-            && !arg.is_positional()
-            && !rerun_command::is_deciding(arg)
-    };
-    if let Some(arg) = rerun_command::given(&command, &matches).find(is_lost) {
-        return Err(
-            BisectError::Option(format!("--{}", arg.get_long().unwrap_or_default())).into(),
-        );
-    }
     // Without a build there may be no place for a history yet.
-    let history = tree::history_file(&cli.builds, &settings, &root)
+    let history = TreeSetup::new(&request)
+        .and_then(|setup| setup.history_file(&request))
         .inspect_err(|error| log::debug!("no recorded runs: {error}"))
         .unwrap_or_default();
     let mut bisection = Bisection {
-        args: from_matches(&matches),
+        args: from_matches(matches),
         checkout: Checkout::open()?,
-        runner: std::env::current_exe().map_err(AppError::Program)?,
-        options: rerun_command::deciding_options(&command, &matches),
-        tests: cli.tests.clone(),
-        tests_dir: left_out::test_root(&root, &settings),
+        runner: request.again_words(environment.program.path()?),
+        tests: args.tests.clone(),
+        tests_dir: left_out::test_root(&request.subject),
         store: history.as_deref().map(RecordStore::beside),
     };
     let good = bisection.args.good.as_deref();
@@ -192,9 +188,8 @@ pub(super) fn main(words: Vec<OsString>) -> Result<ExitCode, CommandError> {
 struct Bisection {
     args: BisectArgs,
     checkout: Checkout,
-    runner: PathBuf,
-    /// The user's options for each run.
-    options: Vec<OsString>,
+    /// This program, with the user's options for each run.
+    runner: Vec<OsString>,
     /// The tests to run: at first those that the user has named, then those of them that fail.
     tests: Vec<OsString>,
     /// The directory of the suites.
@@ -374,14 +369,12 @@ impl Bisection {
         let constant = [
             "--no-history",
             "--no-github",
-            "--no-report-files",
             "--stacks=0",
             "--retries=0",
             "--events=-",
             "--",
         ];
-        let mut argv = vec![self.runner.clone().into()];
-        argv.extend_from_slice(&self.options);
+        let mut argv = self.runner.clone();
         argv.extend(own.map(OsString::from));
         argv.extend(constant.map(OsString::from));
         argv.extend_from_slice(&self.tests);

@@ -5,14 +5,17 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
+use clap::Command;
+use flotilla_messages::ExitCode;
 use flotilla_messages::nearest::{hint, nearest};
 use flotilla_suites::{TreeFeatures, find_root};
 
-use super::{CommandError, print, value, whole};
-use crate::runner::cli::SUBCOMMANDS;
+use super::error::CommandError;
+use super::output::print;
+use crate::runner::args::{SUBCOMMANDS, value_among};
 
 /// The text of `runner -h`: with the prompt, it fits a screen of 24 lines and 80 columns.
-pub const BRIEF: &str = include_str!("brief.txt");
+const BRIEF: &str = include_str!("brief.txt");
 /// The text of `runner --help`. The guide for the tree takes the place of `{guide}`.
 const MAIN: &str = include_str!("main.txt");
 /// The guide for a project, and for a directory that is no tree yet.
@@ -46,16 +49,43 @@ fn guide(topic: &str) -> Option<&'static str> {
 }
 
 /// Returns the help for the tree that a command line is about.
-pub fn for_tree(words: &[OsString]) -> String {
-    let root = value("--root", words)
+fn for_tree(words: &[OsString]) -> String {
+    let root = value_among(words, "--root")
         .map(PathBuf::from)
         .or_else(|| find_root(&std::env::current_dir().ok()?));
     let topic = root.and_then(|root| TreeFeatures::at(&root).guide);
     MAIN.replace("{guide}\n", topic.and_then(guide).unwrap_or(START))
 }
 
-/// Runs `runner help` with the words after that.
-pub fn main(words: &[OsString]) -> Result<(), CommandError> {
+/// Prints the help that the options of a run ask for. `generated` is clap's, which is for `--help-all`.
+pub fn of_run(words: &[OsString], generated: &clap::Error) -> ExitCode {
+    // clap does not tell which of the three options has asked for help.
+    let printed = if has_option(words, "--help-") {
+        generated.print()
+    } else if has_option(words, "--help") {
+        print(&for_tree(words))
+    } else {
+        print(BRIEF)
+    };
+    if let Err(error) = printed {
+        log::debug!("cannot print the help: {error}");
+    }
+    ExitCode::Success
+}
+
+fn has_option(words: &[OsString], start: &str) -> bool {
+    words
+        .iter()
+        .any(|word| word.as_encoded_bytes().starts_with(start.as_bytes()))
+}
+
+/// Runs `runner help` with the words after that. `whole` is the command line with all subcommands.
+pub fn main(words: &[OsString], whole: Command) -> Result<ExitCode, CommandError> {
+    print_topic(words, whole)?;
+    Ok(ExitCode::Success)
+}
+
+fn print_topic(words: &[OsString], mut command: Command) -> Result<(), CommandError> {
     let name = words
         .first()
         .map(|word| word.to_string_lossy())
@@ -66,13 +96,12 @@ pub fn main(words: &[OsString]) -> Result<(), CommandError> {
     if let Some(text) = guide(&name) {
         return Ok(print(text)?);
     }
-    let mut command = whole();
     command.build();
     if let Some(command) = command.find_subcommand_mut(&*name) {
         return Ok(command.print_long_help()?);
     }
     let topics = topics();
-    Err(CommandError::NoSuchHelp(format!(
+    Err(CommandError::NoMatch(format!(
         "no help for '{name}'{}\n    guides: {}\n    subcommands: {}",
         hint(nearest(&name, topics.into_iter().chain(SUBCOMMANDS))),
         topics.join(" "),
@@ -82,9 +111,8 @@ pub fn main(words: &[OsString]) -> Result<(), CommandError> {
 
 #[cfg(test)]
 mod tests {
-    use clap::Command;
-
     use super::*;
+    use crate::runner::commands::whole;
 
     fn texts() -> impl Iterator<Item = &'static str> {
         GUIDES

@@ -1,37 +1,35 @@
 //! `runner runs`: the recorded runs of a tree.
 
-pub mod html;
+mod html;
+mod records;
 mod replay;
 
-use std::cell::OnceCell;
-use std::ffi::OsString;
-use std::path::{Path, PathBuf};
+use std::io;
+use std::path::PathBuf;
 
 use chrono::{DateTime, SecondsFormat, Utc};
-use clap::{Args, Command, CommandFactory, Parser, Subcommand};
+use clap::{ArgMatches, Args, Command, CommandFactory, Parser, Subcommand};
 use flotilla_messages::untrusted::{NAME, SHORT};
 use flotilla_messages::{ExitCode, Summary, shell_words, untrusted_text};
+use flotilla_report::diff::{Difference, Results};
 use flotilla_report::printable::on_one_line;
 use flotilla_report::record::{
-    self, RecordError, RecordStore, RunBrief, RunInfo, RunReader, RunRef, RunState, os_string,
+    self, RecordError, RecordStore, RunBrief, RunInfo, RunRef, RunState, os_string,
 };
-use flotilla_report::{
-    Console, JsonCounts, ReportError, ReportFile, ReportFiles, format, summary_line,
-};
-use html::{ReportArgs, TraceArgs, report, trace};
-use replay::{ReplayArgs, replay};
+use flotilla_report::{Console, JsonCounts, format, summary_line};
+use flotilla_run::request::Environment;
 use serde_json::{Value, json};
 
-use super::{from_matches, print};
-use crate::runner::cli::builds::Builds;
-use crate::runner::cli::{Cli, heading};
-use crate::runner::commands::CommandError;
-use crate::runner::commands::diff::{self, Results};
-use crate::runner::config::settings::Settings;
-use crate::runner::error::AppError;
-use crate::runner::session::reporters::interrupted;
-use crate::runner::tree::locate::locate;
-use crate::runner::{config, tree};
+use self::html::{ReportArgs, TraceArgs, report, trace};
+use self::records::write_file;
+pub use self::records::{RecordPlace, Records};
+use self::replay::{ReplayArgs, replay};
+use super::error::CommandError;
+use super::output::print;
+use crate::runner::args::from_matches;
+
+/// The exit code if a comparison or a merged run lacks tests: that of a run which was cut short.
+const INCOMPLETE: ExitCode = ExitCode::Interrupted;
 
 const AFTER_HELP: &str = "\
 RUN can be
@@ -110,7 +108,6 @@ options! {
 
 options! {
     #[derive(Debug, Args)]
-
     struct ExportArgs {
         /// The run: its number, last or last~N.
         [harmless] #[arg(default_value_t)]
@@ -143,9 +140,10 @@ pub fn command() -> Command {
     RunsCli::command().mut_args(|arg| arg.global(true))
 }
 
-/// Runs the command; the first of `words` is `runs`. Returns the exit code.
-pub fn main(words: Vec<OsString>) -> Result<ExitCode, CommandError> {
-    let RunsCli { command, place } = from_matches(&command().get_matches_from(words));
+/// Runs the command. Returns the exit code.
+pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode, CommandError> {
+    let RunsCli { command, place } = from_matches(matches);
+    let place = Records::new(place, environment);
     match command.unwrap_or(RunsCommand::List(ListArgs { json: false })) {
         RunsCommand::List(args) => list(&place, &args),
         RunsCommand::Replay(args) => replay(&place, &args),
@@ -158,21 +156,56 @@ pub fn main(words: Vec<OsString>) -> Result<ExitCode, CommandError> {
     }
 }
 
-fn compare(place: &RecordPlace, args: &DiffArgs) -> Result<ExitCode, CommandError> {
+fn compare(place: &Records, args: &DiffArgs) -> Result<ExitCode, CommandError> {
     let results = |run| -> Result<Results, CommandError> {
         let mut reader = place.open(run)?;
         let results = Results::from_run(&mut reader)?;
         reader.check_ended()?;
         Ok(results)
     };
-    Ok(diff::print(
+    Ok(print_difference(
         &results(&args.old)?,
         &results(&args.new)?,
         args.json,
     ))
 }
 
-fn export(place: &RecordPlace, args: &ExportArgs) -> Result<ExitCode, CommandError> {
+/// Compares the last two recorded runs of the tree that the current directory is in.
+pub fn compare_last(json: bool, environment: &Environment) -> Result<ExitCode, CommandError> {
+    let args = DiffArgs {
+        old: RunRef::Last(1),
+        new: RunRef::default(),
+        json,
+    };
+    compare(&Records::new(RecordPlace::default(), environment), &args)
+}
+
+/// Prints the difference between two runs, as text or as JSON. Returns the exit code.
+pub fn print_difference(old: &Results, new: &Results, json: bool) -> ExitCode {
+    let difference = Difference::between(old, new);
+    let text = if json {
+        difference.json()
+    } else {
+        difference.text()
+    };
+    if let Err(error) = print(&text) {
+        // A closed pipe is not an error; anything else is, such as a full disk.
+        if error.kind() != io::ErrorKind::BrokenPipe {
+            notice!("runner: cannot write the differences: {error}");
+            return ExitCode::Broken;
+        }
+    }
+    if !difference.newly_failing.is_empty() {
+        return ExitCode::Failed;
+    }
+    if difference.is_partial {
+        INCOMPLETE
+    } else {
+        ExitCode::Success
+    }
+}
+
+fn export(place: &Records, args: &ExportArgs) -> Result<ExitCode, CommandError> {
     let (mut reader, path) = place.open_with_output(&args.run, args.file.as_deref(), "zip")?;
     let number = reader
         .number()
@@ -185,7 +218,7 @@ fn export(place: &RecordPlace, args: &ExportArgs) -> Result<ExitCode, CommandErr
     write_file(&path, |file| file.write_private(&zip))
 }
 
-fn import(place: &RecordPlace, args: ImportArgs) -> Result<ExitCode, CommandError> {
+fn import(place: &Records, args: ImportArgs) -> Result<ExitCode, CommandError> {
     let mut reader = place.open(&RunRef::File(args.file))?;
     let number = record::import(&place.store()?, &mut reader)?;
     let cut = if reader.state() == RunState::Cut {
@@ -197,7 +230,7 @@ fn import(place: &RecordPlace, args: ImportArgs) -> Result<ExitCode, CommandErro
     Ok(ExitCode::Success)
 }
 
-fn merge(place: &RecordPlace, args: &MergeArgs) -> Result<ExitCode, CommandError> {
+fn merge(place: &Records, args: &MergeArgs) -> Result<ExitCode, CommandError> {
     let parts = args
         .runs
         .iter()
@@ -216,129 +249,7 @@ fn merge(place: &RecordPlace, args: &MergeArgs) -> Result<ExitCode, CommandError
         "Merged into run {number}, which is incomplete: {}.",
         on_one_line(&gaps)
     ));
-    Ok(diff::INCOMPLETE)
-}
-
-options! {
-    // The options of a run that decide where its record is.
-    #[derive(Debug, Default, Args)]
-    #[command(next_help_heading = heading::TREE)]
-    pub struct RecordPlace {
-        /// Root of the tree [default: this directory or the nearest one above that looks like a test tree].
-        [program] #[arg(long, value_name = "DIR")]
-        root: Option<PathBuf>,
-        /// Do not read runner.toml.
-        [harmless] #[arg(long)]
-        no_config: bool,
-        /// Apply [profile.NAME] in runner.toml.
-        [program] #[arg(long, value_name = "NAME", conflicts_with = "no_config")]
-        profile: Option<String>,
-        /// Directory that contains the suites.
-        [program] #[arg(long, value_name = "DIR")]
-        test_root: Option<PathBuf>,
-        /// Build directory. Each build has its own records.
-        [program] #[arg(long, value_name = "DIR")]
-        outdir: Option<PathBuf>,
-        /// Architecture of the build.
-        [program] #[arg(long, value_name = "ARCH")]
-        arch: Option<String>,
-        /// Mode of the build.
-        [program] #[arg(short, long, value_name = "MODE")]
-        mode: Option<String>,
-        [group] #[command(flatten)]
-        builds: Builds,
-        [none] #[arg(skip)]
-        found: OnceCell<RecordStore>,
-    }
-}
-
-impl RecordPlace {
-    /// Returns the store of the tree; outside of any tree, one in the user's cache directory.
-    ///
-    /// # Errors
-    /// The tree, its configuration or its build cannot be read.
-    pub fn store(&self) -> Result<RecordStore, CommandError> {
-        if let Some(store) = self.found.get() {
-            return Ok(store.clone());
-        }
-        let history = self.history()?.ok_or(AppError::NoRecords)?;
-        Ok(self
-            .found
-            .get_or_init(|| RecordStore::beside(&history))
-            .clone())
-    }
-
-    /// Whether there is no tree, so that only imported runs are found.
-    fn lacks_tree(&self) -> bool {
-        matches!(locate(&mut self.as_run()), Err(AppError::NoRoot))
-    }
-
-    /// Returns the command line of a run in this place.
-    fn as_run(&self) -> Cli {
-        Cli {
-            root: self.root.clone(),
-            no_config: self.no_config,
-            profile: self.profile.clone(),
-            settings: Settings {
-                test_root: self.test_root.clone(),
-                outdir: self.outdir.clone(),
-                arch: self.arch.clone(),
-                mode: self.mode.clone(),
-                ..Settings::default()
-            },
-            ..Cli::plain()
-        }
-    }
-
-    fn history(&self) -> Result<Option<PathBuf>, AppError> {
-        match tree::enter(&mut self.as_run(), &config::tell) {
-            Ok((root, settings)) => tree::history_file(&self.builds, &settings, &root),
-            Err(AppError::NoRoot) => Ok(config::cache_directory().map(|dir| dir.join("imported"))),
-            Err(error) => Err(error),
-        }
-    }
-
-    /// Opens the run of the arguments `[RUN] [FILE]`, and returns it with the file to write. A single argument that is
-    /// no recorded run is the file.
-    ///
-    /// # Errors
-    /// As for [`Self::open`].
-    pub fn open_with_output(
-        &self,
-        run: &RunRef,
-        file: Option<&Path>,
-        extension: &str,
-    ) -> Result<(RunReader, PathBuf), CommandError> {
-        if let (RunRef::File(path), None) = (run, file) {
-            return Ok((self.open(&RunRef::default())?, path.clone()));
-        }
-        let reader = self.open(run)?;
-        let path = file.map_or_else(|| default_output(&reader, extension), Path::to_path_buf);
-        Ok((reader, path))
-    }
-
-    /// Opens a run. A file needs no tree.
-    ///
-    /// # Errors
-    /// There is no such run, or it cannot be read.
-    pub fn open(&self, run: &RunRef) -> Result<RunReader, CommandError> {
-        let reader = match run {
-            RunRef::File(path) => RunReader::open(path)?,
-            recorded => match self.store()?.open(recorded) {
-                Err(RecordError::NoRuns(_)) if self.lacks_tree() => {
-                    return Err(CommandError::NoTree);
-                }
-                reader => reader?,
-            },
-        };
-        if reader.is_newer() {
-            notice!(
-                "runner: warning: {} is from a newer runner: unknown fields and events are ignored",
-                reader.name()
-            );
-        }
-        Ok(reader)
-    }
+    Ok(INCOMPLETE)
 }
 
 options! {
@@ -351,7 +262,7 @@ options! {
 }
 
 /// Prints the recorded runs, the latest one last. One that cannot be read is only a warning.
-pub fn list(place: &RecordPlace, args: &ListArgs) -> Result<ExitCode, CommandError> {
+pub fn list(place: &Records, args: &ListArgs) -> Result<ExitCode, CommandError> {
     let store = place.store()?;
     let read = |number| {
         ListedRun::read(&store, number).inspect_err(|error| notice!("runner: warning: {error}"))
@@ -461,51 +372,4 @@ impl ListedRun {
             "run": self.info,
         })
     }
-}
-
-/// Returns the name of a file about a run, such as `run-12.html`.
-fn default_output(run: &RunReader, extension: &str) -> PathBuf {
-    format!("run{}.{extension}", format::clause("-", run.number(), "")).into()
-}
-
-/// Refuses an output file that was probably meant as something else: if FILE is forgotten, RUN takes its place.
-pub fn check_output(path: &Path) -> Result<(), AppError> {
-    let reason = if path.as_os_str() == "-" {
-        "use /dev/stdout for standard output"
-    } else if !matches!(RunRef::from(path.as_os_str().to_owned()), RunRef::File(_)) {
-        "it is a run, not a file name"
-    } else if path.is_file()
-        && matches!(RunReader::open(path), Ok(_) | Err(RecordError::Running(_)))
-    {
-        "it is a run's event log or export; name another file, or remove it first"
-    } else {
-        return Ok(());
-    };
-    Err(AppError::WrongOutput(path.to_owned(), reason))
-}
-
-/// Writes a file as the reports of a run are written: whole or not at all. Returns the exit code.
-pub fn write_file(
-    path: &Path,
-    write: impl FnOnce(&ReportFile) -> Result<(), ReportError>,
-) -> Result<ExitCode, CommandError> {
-    check_output(path)?;
-    let mut files = ReportFiles::default();
-    let file = files.file(path)?;
-    match write(&file) {
-        Ok(()) => file.announce(),
-        Err(error) => notice!("runner: {error}"),
-    }
-    Ok(delivered(&files, ExitCode::Success))
-}
-
-/// Returns the name of a run with its start: `run 12 of 2026-12-25 10:36:02 UTC`.
-pub fn title(run: &RunReader) -> String {
-    format!("{} of {} UTC", run.name(), format::time(run.started()))
-}
-
-/// Waits for the readers of reports. Returns `code` if all reports were written.
-fn delivered(files: &ReportFiles, code: ExitCode) -> ExitCode {
-    let all_written = actix_rt::System::new().block_on(files.finish(interrupted()));
-    if all_written { code } else { ExitCode::Broken }
 }

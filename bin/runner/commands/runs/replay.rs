@@ -2,28 +2,27 @@
 //!
 //! Only this command line chooses reporters and files. The log may be anybody's, and is only shown.
 
-use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
-use flotilla_messages::{Cases, Event, EventKind, ExitCode, Reporter, Rounds};
+use flotilla_messages::{Cases, EventKind, ExitCode, Rounds};
 use flotilla_report::printable::on_one_line;
 use flotilla_report::record::{RecordError, RunReader, RunRef, RunState};
 use flotilla_report::terminal::Color;
-use flotilla_report::{Context, Expectations, OldList, ReportFiles, Scorer};
+use flotilla_report::{Context, ProgressStyle, ReportFiles, Scorer, ShowOutput, run_title};
+use flotilla_run::PlanError;
+use flotilla_run::outputs::{Reporters, check_output_name, shown};
+use flotilla_run::request::{ConsoleOutput, Environment, Outputs, ReportPaths};
+use flotilla_run::tree::left_out;
 use flotilla_suites::Repeats;
 
-use super::{RecordPlace, check_output, delivered, title};
-use crate::runner::cli::heading;
-use crate::runner::cli::modes::{Control, Special};
-use crate::runner::commands::CommandError;
-use crate::runner::config::settings::{Progress, Settings, ShowOutput};
-use crate::runner::error::AppError;
-use crate::runner::session::reporters::{self, Reporters};
-use crate::runner::tree::left_out;
+use super::records::Records;
+use crate::runner::args::help::heading;
+use crate::runner::commands::error::CommandError;
+use crate::runner::resolve::github_step;
 
 /// The time between two looks at the log of a run that goes on.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -40,7 +39,7 @@ options! {
 
         /// How to show progress [default: plain; with --follow, bar on a terminal].
         [harmless] #[arg(short, long, value_name = "STYLE", help_heading = heading::OUTPUT)]
-        progress: Option<Progress>,
+        progress: Option<ProgressStyle>,
         /// Which tests' output to show. Output of passing tests is recorded only if the run showed it [default: failed].
         [harmless] #[arg(long, value_name = "failed|all|passed|none", help_heading = heading::OUTPUT)]
         show_output: Option<ShowOutput>,
@@ -94,8 +93,8 @@ options! {
 }
 
 /// Replays a run, and returns its exit code.
-pub fn replay(place: &RecordPlace, args: &ReplayArgs) -> Result<ExitCode, CommandError> {
-    args.files().try_for_each(|file| check_output(file))?;
+pub fn replay(place: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandError> {
+    args.files().try_for_each(|file| check_output_name(file))?;
     let mut reader = loop {
         match place.open(&args.run) {
             // The first line of the log is not written yet.
@@ -107,42 +106,87 @@ pub fn replay(place: &RecordPlace, args: &ReplayArgs) -> Result<ExitCode, Comman
     };
     // `last` may be older than the user thinks.
     if reader.number().is_some() {
-        notice!("runner: replaying {}", title(&reader));
+        notice!("runner: replaying {}", run_title(&reader));
     }
     if args.verbose {
         read_cases(place, &args.run, &reader)?;
     }
-    let mut files = ReportFiles::default();
-    let mut reporters = args.reporters(&reader, &mut files)?;
+    let repeats = repeats(reader.header().rounds);
+    let (shows, reported) = shown(&args.console(), repeats);
+    let context = Context {
+        shows,
+        reported,
+        ..Context::from_record(&reader)
+    };
+    let outputs = args.outputs(&context, place.environment);
+    let reporters = reporters(&outputs, &context, &reader, repeats)?;
+
+    let mut relay = reporters.relay();
+    let mut last = None;
     loop {
-        while let Some(event) = reader.next() {
-            reporters.event(&event?, &reader);
+        for event in reader.by_ref() {
+            relay.event(last.insert(event?));
         }
         if !args.follow || reader.state() != RunState::Running {
             break;
         }
-        let status = reader.status(SystemTime::now());
-        for one in reporters.first.iter_mut().filter(|one| one.wants_ticks()) {
-            one.tick(&status);
-        }
+        relay.tick(&reader.status(SystemTime::now()));
         std::thread::sleep(POLL_INTERVAL);
     }
     reader.check_ended()?;
-    if let Some(cause) = reader.cause() {
-        notice!("runner: {}", on_one_line(cause));
-    }
     if let Some(end) = reader.missing_end() {
-        reporters.event(&end, &reader);
+        relay.event(last.insert(end));
         notice!(
             "runner: {} was killed, or its log is truncated",
             reader.name()
         );
     }
-    Ok(delivered(&files, reader.brief().conclusion.exit_code))
+    left_out::not_understood(reader.not_understood());
+
+    // A newer runner may have concluded by rules that this one lacks, so its exit code is the least.
+    let mut code = reader.brief().conclusion.exit_code;
+    if let Some(EventKind::RunFinished(end)) = last.map(|event| event.kind) {
+        let known = end.omissions.len();
+        let finished = actix_rt::System::new().block_on(reporters.finish(*end));
+        for lost in &finished.end.omissions[known..] {
+            code = code.max(lost.exit_code);
+        }
+    }
+    if let Some(cause) = reader.cause() {
+        notice!("runner: {}", on_one_line(cause));
+    }
+    Ok(code)
+}
+
+/// Creates the reporters, in the order of those of a run.
+fn reporters<'a>(
+    outputs: &'a Outputs,
+    context: &'a Context,
+    reader: &RunReader,
+    repeats: Repeats,
+) -> Result<Reporters<'a>, CommandError> {
+    let cases: Arc<dyn Cases> = reader.cases();
+    let mut reporters = Reporters::new(outputs, context, cases, ReportFiles::default());
+    reporters.add_progress(repeats);
+    let recorded = reader.cases();
+    let labels = Box::new(move |test| recorded.labels(test));
+    if let Some(scorer) = Scorer::from_record(reader.info(), labels) {
+        reporters.add_conformance(scorer);
+    } else if !outputs.files.conformance.is_empty() {
+        return Err(PlanError::NoConformance.into());
+    }
+    reporters.add_summary(repeats, reader.info().rerun.clone().map(Into::into));
+    reporters.add_expectations(None);
+    reporters.add_reports();
+    reporters.add_logs(false);
+    if let Some(error) = reporters.errors.drain(..).next() {
+        return Err(error.into());
+    }
+    Ok(reporters)
 }
 
 /// Reads the log in advance: a command is printed at a test's start, and the log has it at its end.
-fn read_cases(place: &RecordPlace, run: &RunRef, reader: &RunReader) -> Result<(), CommandError> {
+fn read_cases(place: &Records, run: &RunRef, reader: &RunReader) -> Result<(), CommandError> {
     for event in place.open(&reader.number().map_or_else(|| run.clone(), RunRef::Number))? {
         if let EventKind::Finished(report) | EventKind::Rerun(report) = event?.kind
             && let Some(case) = report.case
@@ -151,26 +195,6 @@ fn read_cases(place: &RecordPlace, run: &RunRef, reader: &RunReader) -> Result<(
         }
     }
     Ok(())
-}
-
-/// The reporters of a replay, in the order of those of a run: before and after the lines about what was left out.
-struct ReplayReporters {
-    first: Vec<Box<dyn Reporter>>,
-    last: Vec<Box<dyn Reporter>>,
-}
-
-impl ReplayReporters {
-    fn event(&mut self, event: &Event, reader: &RunReader) {
-        for reporter in &mut self.first {
-            reporter.event(event);
-        }
-        if let EventKind::RunFinished(_) = event.kind {
-            left_out::not_understood(reader.not_understood());
-        }
-        for reporter in &mut self.last {
-            reporter.event(event);
-        }
-    }
 }
 
 impl ReplayArgs {
@@ -189,87 +213,43 @@ impl ReplayArgs {
         .chain(&self.conformance)
     }
 
-    /// Returns the options of a run that would give these reports.
-    fn as_options_of_run(&self) -> (Settings, Control) {
-        let settings = Settings {
-            progress: self.progress.or((!self.follow).then_some(Progress::Plain)),
+    fn console(&self) -> ConsoleOutput {
+        let default = if self.follow {
+            None
+        } else {
+            Some(ProgressStyle::Plain)
+        };
+        ConsoleOutput {
+            progress: self.progress.or(default),
             show_output: self.show_output,
-            color: self.color,
+            color: self.color.unwrap_or_default(),
             explain: self.explain,
             time: self.time,
-            slow_tests_cutoff: self.slow_tests_cutoff,
-            json_report: self.json_report.clone(),
-            junit: self.junit.clone(),
-            logfile: self.logfile.clone(),
-            junittestsuite: self.junittestsuite.clone(),
-            no_github: self.no_github,
-            ..Settings::default()
-        };
-        let control = Control {
-            ci_test_completion: self.ci_test_completion.clone(),
-            flakiness_results: self.flakiness_results.clone(),
-            log_test_schedule: self.log_test_schedule.clone(),
-            ..Control::default()
-        };
-        (settings, control)
+            verbose: self.verbose,
+            ..ConsoleOutput::default()
+        }
     }
 
-    fn reporters(
-        &self,
-        reader: &RunReader,
-        files: &mut ReportFiles,
-    ) -> Result<ReplayReporters, CommandError> {
-        let (settings, control) = &self.as_options_of_run();
-
-        let repeats = repeats(reader.header().rounds);
-        let (shows, reported) = reporters::shown(settings, repeats);
-        let context = &Context {
-            shows,
-            reported,
-            ..Context::from_record(reader)
-        };
-        let cases: Arc<dyn Cases> = reader.cases();
-
-        let mut all = Reporters {
-            settings,
-            control,
-            context,
-            cases: Arc::clone(&cases),
-            files,
-            list: Vec::new(),
-        };
-        all.add_header();
-        all.add_progress(&Special::default(), self.verbose);
-        all.add_repeats(repeats);
-        let recorded = reader.cases();
-        let labels = Box::new(move |test| recorded.labels(test));
-        if let Some(scorer) = Scorer::from_record(reader.info(), labels) {
-            all.add_conformance(scorer, &self.conformance)?;
-        } else if !self.conformance.is_empty() {
-            return Err(AppError::NoConformance.into());
+    /// Returns the outputs of a run that would give these reports.
+    fn outputs(&self, context: &Context, environment: &Environment) -> Outputs {
+        Outputs {
+            console: Some(self.console()),
+            files: ReportPaths {
+                json_report: self.json_report.clone(),
+                junit: self.junit.clone(),
+                logfile: self.logfile.clone(),
+                write_expectations: self.write_expectations.clone(),
+                conformance: self.conformance.clone(),
+                ci_test_completion: self.ci_test_completion.clone(),
+                flakiness_results: self.flakiness_results.clone(),
+                log_test_schedule: self.log_test_schedule.clone(),
+                ..ReportPaths::default()
+            },
+            slow_tests_cutoff: self.slow_tests_cutoff,
+            junittestsuite: self.junittestsuite.clone(),
+            github: github_step(environment, self.no_github, self.progress, &context.root),
+            ..Outputs::default()
         }
-        let first = std::mem::take(&mut all.list);
-
-        all.add_github();
-        all.add_ending(repeats, reader.info().rerun.clone().map(Into::into));
-        if let Some(error) = all.add_files().into_iter().next() {
-            return Err(error.into());
-        }
-        if let Some(path) = &self.write_expectations {
-            if !flotilla_suites::expectations::may_be_plain_list(path) {
-                return Err(AppError::NoListName(path.clone()).into());
-            }
-            let old = OldList::replaced(path, context);
-            // A replay has no tree in which tests could be found.
-            let find = Box::new(|_: &_| BTreeMap::new());
-            let file = all.list_file(path, &old)?;
-            all.add(Expectations::new(file, old, find, cases));
-        }
-        all.add_logs(false)?;
-        Ok(ReplayReporters {
-            first,
-            last: all.list,
-        })
     }
 }
 

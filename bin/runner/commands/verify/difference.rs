@@ -10,7 +10,8 @@ use flotilla_report::format::command_line;
 use flotilla_suites::{Options, OwnTest, Shell};
 use serde_json::{Value, json};
 
-use crate::runner::tree::environment::{self, SANITIZER_OPTIONS};
+use flotilla_run::request::{Request, SANITIZER_OPTIONS};
+use flotilla_run::tree::environment;
 
 /// The value of a variable that is only known when a test starts. The scripts that ask the runners use the same word.
 const SUPPLIED: &str = "supplied";
@@ -137,16 +138,16 @@ pub struct Conditions<'a> {
 }
 
 impl<'a> Conditions<'a> {
-    /// Takes the environment from this process. `keeps_lang` is as in [`environment::for_tests`].
-    pub fn new(root: &'a Path, keeps_lang: bool) -> Self {
+    /// Takes the root and the environment from a request. `keeps_lang` is as in [`environment::for_tests`].
+    pub fn new(request: &'a Request, keeps_lang: bool) -> Self {
         let variables = |keeps_lang| -> BTreeMap<String, String> {
-            environment::for_tests(keeps_lang)
+            environment::for_tests(request, keeps_lang)
                 .into_iter()
                 .map(|(name, value)| (text(name), text(value)))
                 .collect()
         };
         Self {
-            root,
+            root: &request.subject.root,
             inherited: variables(true),
             lang: variables(keeps_lang).remove("LANG"),
         }

@@ -5,25 +5,56 @@ mod difference;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use difference::{Conditions, EXPECTED_FILE, TestDifference, intention};
+use clap::{Command, CommandFactory};
 use flotilla_messages::{Cases, ExitCode};
 use flotilla_report::Console;
-use flotilla_suites::{Listed, Options, OwnListing, OwnRunnerError, OwnTest, Products, Tree};
+use flotilla_run::{Intent, Request, plan};
+use flotilla_suites::{Listed, Options, OwnListing, OwnRunnerError, OwnTest, Tree};
+
+use self::difference::{Conditions, EXPECTED_FILE, TestDifference, intention};
+use super::error::CommandError;
+use crate::runner::args::Args;
+use crate::runner::args::help::{heading, shown_under};
+use crate::runner::resolve::ResolveError;
 
 /// The number of causes that are shown.
 const MAX_CAUSES: usize = 20;
 
-/// Compares each build's tests, which were selected by `options`, and prints the result. Returns the exit code: 0 if the
-/// runners agree, else 1.
+/// Returns the command line of `runner verify`: that of a run. Its help shows only the options that choose builds and tests.
+pub fn command() -> Command {
+    const SHOWN: [&str; 2] = [heading::SELECTION, heading::TREE];
+    const HIDDEN: &[&str] = option_ids!(Args: tree.untrusted_tree, exclude, filter);
+    Args::command()
+        .name("runner verify")
+        .bin_name("runner verify")
+        .override_usage("runner verify [OPTIONS] [TESTS]...")
+        .about("Compares the tests that would run with those of the tree's own runner")
+        .after_help(
+            "For V8 from 9.8 on (tools/run-tests.py) and Node.js (tools/test.py), with the python3 in PATH. No test runs.\n\
+             Compared are names, variants, arguments, environment, time limits and expected outcomes; the code that judges\n\
+             output is not. Other options of a run can be given too, such as --gc-stress or --node-args.\n\
+             The tree's runner has an hour, or the time of list-timeout in runner.toml.\n\n\
+             Exit codes:\n  0  the runners agree, apart from intended differences\n  1  they do not\n  \
+             2  an invalid option, or no tree\n  5  the tree cannot be read, or its runner could not be asked",
+        )
+        .mut_args(|arg| if HIDDEN.contains(&arg.get_id().as_str()) { arg.hide(true) } else { shown_under(arg, &SHOWN) })
+}
+
+/// Compares the tests of each build, and prints the result. Returns the exit code: 0 if the runners agree, else 1.
 ///
 /// # Errors
-/// The tree's runner cannot be asked.
-pub fn verify(products: &Products, options: &Options) -> Result<ExitCode, OwnRunnerError> {
+/// The tests cannot be selected, or the tree's runner cannot be asked.
+pub fn main(request: &Request) -> Result<ExitCode, CommandError> {
+    let plan = plan(request, Intent::List)?;
+    if plan.names.any() {
+        return Err(ResolveError::NotVerifiable("a variant after the name of a test").into());
+    }
+    let (products, options) = (&plan.products, &plan.options);
     let mut console = Console::monochrome();
     let mut agree = true;
     for tree in products.trees() {
         let listing = tree.own_listing()?;
-        let conditions = Conditions::new(&options.root, tree.keeps_lang());
+        let conditions = Conditions::new(request, tree.keeps_lang());
         let mut comparison = Comparison {
             tree,
             options,

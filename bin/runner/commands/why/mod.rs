@@ -17,14 +17,14 @@ use flotilla_report::record::{RunReader, RunRef, RunState, os_string};
 use flotilla_report::why::finding::AskedTest;
 use flotilla_report::why::trail::MachineParts;
 use flotilla_report::why::{MachinesAnswer, TestAnswer, some_of};
-use today::TodaysTree;
+use flotilla_run::request::{Environment, Selection};
 
-use super::{from_matches, showing_only};
-use crate::runner::cli::{self, Cli};
-use crate::runner::commands::CommandError;
-use crate::runner::commands::runs::RecordPlace;
-use crate::runner::error::AppError;
-use crate::runner::tree;
+use self::today::TodaysTree;
+use super::error::CommandError;
+use super::runs::Records;
+use crate::runner::args::help::showing_only;
+use crate::runner::args::{Args, from_matches};
+use crate::runner::resolve::names_as_text;
 
 options! {
     /// The options of `runner why`.
@@ -39,12 +39,12 @@ options! {
         json: bool,
 
         [group] #[command(flatten)]
-        run: Cli,
+        run: Args,
     }
 }
 
 /// The options that `--help` shows. A run's other options are accepted, but hidden.
-const VISIBLE: &[&str] = option_ids!(WhyCommand: peers, json, run.root, run.settings.outdir, run.settings.arch,
+const VISIBLE: &[&str] = option_ids!(WhyCommand: peers, json, run.tree.root, run.settings.outdir, run.settings.arch,
     run.settings.mode, run.settings.shell, run.settings.variants, run.settings.expectations);
 
 const AFTER_HELP: &str = "\
@@ -73,49 +73,48 @@ pub fn command() -> Command {
         .after_help(AFTER_HELP)
 }
 
-/// Runs the command; the first of `words` is `why`.
-pub fn main(words: Vec<OsString>) -> Result<(), CommandError> {
-    let given = command().get_matches_from(words);
+/// Runs the command. Returns the exit code.
+pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode, CommandError> {
     let WhyCommand {
         mut peers,
         json,
         mut run,
-    } = from_matches(&given);
-    let place: RecordPlace = from_matches(&given);
-    if run.tests.is_empty() && !peers {
-        run.tests
-            .extend(records::first_failure(place.open(&RunRef::default())?).map(OsString::from));
-        peers = run.tests.is_empty();
+    } = from_matches(matches);
+    let place = Records::new(from_matches(matches), environment);
+    let mut words = std::mem::take(&mut run.tests);
+    if words.is_empty() && !peers {
+        words.extend(records::first_failure(place.open(&RunRef::default())?).map(OsString::from));
+        peers = words.is_empty();
     }
-    let Some((test, run @ ([] | [_]))) = run.tests.split_at_checked(usize::from(!peers)) else {
+    let Some((test, named_run @ ([] | [_]))) = words.split_at_checked(usize::from(!peers)) else {
+        let message = "expected one TEST or --peers, and at most one RUN";
         command()
-            .error(
-                ErrorKind::WrongNumberOfValues,
-                "expected one TEST or --peers, and at most one RUN",
-            )
+            .error(ErrorKind::WrongNumberOfValues, message)
             .exit()
     };
     let inquiry = Inquiry {
-        given,
+        given: run,
         place,
-        run: run.first().cloned().map(RunRef::from),
+        run: named_run.first().cloned().map(RunRef::from),
     };
-    inquiry.print(test, json)
+    inquiry.print(test, json)?;
+    Ok(ExitCode::Success)
 }
 
 /// Where to look for an answer.
-struct Inquiry {
-    given: ArgMatches,
-    place: RecordPlace,
+struct Inquiry<'a> {
+    /// The options of a run on this command line.
+    given: Args,
+    place: Records<'a>,
     /// The run, if one is named.
     run: Option<RunRef>,
 }
 
-impl Inquiry {
+impl Inquiry<'_> {
     fn print(&self, test: &[OsString], as_json: bool) -> Result<(), CommandError> {
-        let (text, json) = match tree::texts("TEST", test)?.first() {
+        let (text, json) = match names_as_text("TEST", test)?.first() {
             Some(test) => self
-                .about_test(test)
+                .about_test(&Selection::selector(test))
                 .map(|answer| (answer.text(), serde_json::to_string_pretty(&answer)))?,
             None => self
                 .about_machines()
@@ -152,7 +151,7 @@ impl Inquiry {
         };
         // The tree tells which test the text means, and a run tells with which options to open the tree. So the search
         // begins with the named or last run, and opens the tree again if another run turns out to be the one to explain.
-        let mut tree = TodaysTree::open(&self.given, reader.as_ref(), text);
+        let mut tree = TodaysTree::open(&self.given, self.place.environment, reader.as_ref(), text);
         let test = asked_test(
             text,
             &tree.as_ref().map(TodaysTree::names).unwrap_or_default(),
@@ -189,7 +188,7 @@ impl Inquiry {
             reader = best
                 .map(|number| self.place.open(&RunRef::Number(number)))
                 .transpose()?;
-            tree = TodaysTree::open(&self.given, reader.as_ref(), text);
+            tree = TodaysTree::open(&self.given, self.place.environment, reader.as_ref(), text);
         }
         match reader {
             Some(mut run) => {
@@ -226,7 +225,7 @@ impl Inquiry {
         match tree {
             _ if !answer.today.is_empty() => {}
             tree if answer.results.is_empty() => {
-                return Err(self.no_such_test(text, &test, tree).into());
+                return Err(self.no_such_test(text, &test, tree));
             }
             Ok(_) => answer
                 .notes
@@ -243,12 +242,12 @@ impl Inquiry {
         &self,
         text: &str,
         test: &AskedTest,
-        tree: Result<TodaysTree, AppError>,
-    ) -> AppError {
+        tree: Result<TodaysTree, CommandError>,
+    ) -> CommandError {
         let recorded = || records::nearest_test(self.named_or_last().ok()?, &test.path);
         let message =
             |near: Option<String>| format!("no test matches '{text}'{}", hint(near.as_deref()));
-        AppError::Unmatched(match tree {
+        CommandError::NoMatch(match tree {
             Ok(tree) if tree.names().is_empty() => {
                 tree.misspelt().unwrap_or_else(|| message(recorded()))
             }
@@ -266,7 +265,7 @@ impl Inquiry {
 }
 
 /// Returns the test that a text means, given the `names` that it selects in the current tree.
-fn asked_test(text: &str, names: &[String]) -> Result<AskedTest, AppError> {
+fn asked_test(text: &str, names: &[String]) -> Result<AskedTest, CommandError> {
     // A test's own name may end in brackets.
     let printed = if names == [text] {
         None
@@ -294,7 +293,7 @@ fn asked_test(text: &str, names: &[String]) -> Result<AskedTest, AppError> {
         [one] => one.clone(),
         _ if names.is_empty() || names.contains(&typed) => typed,
         _ => {
-            return Err(AppError::Unmatched(format!(
+            return Err(CommandError::NoMatch(format!(
                 "'{text}' matches {} tests; name one: {}",
                 names.len(),
                 some_of(names)
@@ -326,7 +325,7 @@ fn add_run(
 }
 
 /// Returns why a run has no result for a test, or the possible causes; `None` if the run gives no hint. A log does not
-/// name the tests that were not selected, so this is inferred from its command line.
+/// name the tests that were not selected, so this is inferred from its request.
 fn cause_of_absence(
     run: &RunReader,
     state: RunState,
@@ -358,41 +357,40 @@ fn cause_of_absence(
             .iter()
             .any(|one| !one.test.instances.is_empty())
     })?;
-    // A merged run has only the command line of its first part.
+    // A merged run has only the request of its first part.
     if info.merged > 0 {
         return None;
     }
-    let cli = Cli::try_parse_from(cli::recorded(&info.argv))
-        .inspect_err(|error| log::debug!("cannot parse the run's command line: {error}"))
-        .ok()?;
-    let selects = |texts: &[OsString]| tree.selects(texts, os_string(&info.cwd).into(), &test.path);
-    if selects(&cli.tests) == Some(false) {
+    let request = &info.request;
+    let selects = |texts: &[String]| tree.selects(texts, os_string(&info.cwd).into(), &test.path);
+    if selects(&request.tests) == Some(false) {
         return Some("the run selected other tests".into());
     }
-    if let Some(text) = cli
-        .choosing
-        .exclude
-        .chunks(1)
-        .find(|text| selects(text) == Some(true))
-    {
-        return Some(format!(
-            "it was left out by --exclude {}",
-            command_line(text)
+    for text in request.exclude.chunks(1) {
+        if selects(text) == Some(true) {
+            return Some(format!(
+                "it was left out by --exclude {}",
+                command_line(&[OsString::from(&text[0])])
+            ));
+        }
+    }
+    let mut possible = Vec::new();
+    if let Some(shard) = &info.shard {
+        possible.push(format!(
+            "it is not in shard {} of {}",
+            shard.number, shard.count
         ));
     }
-    let possible = [
-        info.shard
-            .as_ref()
-            .map(|shard| format!("it is not in shard {} of {}", shard.number, shard.count)),
-        (!cli.choosing.filter.is_empty()).then(|| "--filter did not select it".into()),
-        cli.control
-            .rerun_failed
-            .map(|_| "--rerun-failed did not select it".into()),
-        (state == RunState::Running).then(|| "the run has not reached it yet".into()),
-        (state == RunState::Cut).then(|| "the log ends before the run reached it".into()),
-    ];
-    possible
-        .into_iter()
-        .flatten()
-        .reduce(|all, one| format!("{all}, or {one}"))
+    if !request.filters.is_empty() {
+        possible.push("--filter did not select it".into());
+    }
+    if request.reruns {
+        possible.push("--rerun-failed did not select it".into());
+    }
+    match state {
+        RunState::Running => possible.push("the run has not reached it yet".into()),
+        RunState::Cut => possible.push("the log ends before the run reached it".into()),
+        RunState::Finished => {}
+    }
+    Some(possible.join(", or ")).filter(|text| !text.is_empty())
 }

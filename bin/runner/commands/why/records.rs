@@ -14,7 +14,7 @@ use flotilla_report::why::finding::{AskedTest, Finding, TestSearch};
 use flotilla_report::why::trail::MachineParts;
 
 use super::today::deciding_options;
-use crate::runner::session::history::IdParts;
+use flotilla_run::request::IdParts;
 
 /// What a recorded run says about a test, without where it ran and why.
 pub struct Mention {

@@ -6,41 +6,29 @@
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
+use std::io;
 use std::path::PathBuf;
 
-use clap::parser::ValueSource;
-use clap::{Arg, ArgMatches, CommandFactory, Parser};
 use flotilla_report::format::command_line;
-use flotilla_report::record::RunReader;
+use flotilla_report::record::{OptionValues, RunReader, os_string};
 use flotilla_report::why::TreeAnswer;
 use flotilla_report::why::finding::AskedTest;
+use flotilla_run::plan::{PrintedNames, TreeSetup};
+use flotilla_run::request::{Environment, Selection, option_words};
+use flotilla_run::tree::left_out;
+use flotilla_run::{Intent, PlanError, Request};
 use flotilla_suites::{Options, Products, Wanted};
+use serde_json::Value;
 
 use crate::options::{Class, Declares, all};
-use crate::runner::cli::selection::PrintedNames;
-use crate::runner::cli::{self, Cli, heading, rerun_command};
-use crate::runner::error::AppError;
-use crate::runner::tree::{self, left_out};
+use crate::runner::args::Args;
+use crate::runner::commands::error::CommandError;
+use crate::runner::resolve::{Mode, resolve};
 
-/// The headings of options that change nothing that a tree says about a test.
-const OTHER_HEADINGS: [&str; 6] = [
-    heading::REPEATS,
-    heading::LISTING,
-    heading::REPORTS,
-    heading::SPECIAL_RUNS,
-    heading::OUTPUT,
-    heading::OTHER_MACHINES,
-];
-/// Further such options, and those that would hide the test, by their ids.
-const OTHER_OPTIONS: &[&str] = option_ids!(Cli: root, shard, control.fail_fast, shard_count, shard_run, shuffle, choosing.test_list,
-    choosing.exclude, choosing.filter, settings.jobs, settings.max_heavy_tests, settings.max_fail,
-    settings.no_sorting, settings.order, control.changes,
-    settings.total_timeout_sec, settings.changing_inputs, settings.max_output,
-    settings.no_record, test262.conformance, test262.keep_compiled);
-
-/// Options that choose which tests run or where the build is, but change no outcome.
-const CHOOSING_OPTIONS: &[&str] = option_ids!(Cli: settings.variants, settings.no_variants,
-    settings.exhaustive_variants, settings.outdir, settings.arch, settings.mode);
+/// The recorded options that only take rights away. They count whoever has written the record.
+const RESTRICTING: [&str; 2] = ["untrusted-tree", "sandbox"];
+/// The recorded options that choose variants or say where the build is, but change no outcome.
+const CHOOSING: [&str; 4] = ["variants", "outdir", "arch", "mode"];
 
 /// The tree, opened for the tests that a text selects.
 pub struct TodaysTree {
@@ -52,70 +40,58 @@ pub struct TodaysTree {
     dropped: Vec<OsString>,
 }
 
-/// An option of the run.
-struct RunOption {
-    words: Vec<OsString>,
-    is_harmless: bool,
-}
-
 impl TodaysTree {
     /// Opens the tree with the `given` options, and as many further ones of the run as it can be opened with.
     ///
     /// # Errors
     /// The tree cannot be opened even without any of the run's.
-    pub fn open(given: &ArgMatches, run: Option<&RunReader>, text: &str) -> Result<Self, AppError> {
-        let options = run
-            .map(|run| options_of(run, &|arg| !is_given(arg, given)))
-            .unwrap_or_default();
-        let cli = Cli::command();
-        let typed = cli.get_arguments().filter(|arg| is_given(arg, given));
-        let typed: Vec<OsString> = typed
-            .flat_map(|arg| rerun_command::option(arg, given))
-            .collect();
-        let attempt = |takes: &dyn Fn(&RunOption) -> bool| {
-            let words = |taken| {
-                options
-                    .iter()
-                    .filter(move |one| takes(one) == taken)
-                    .flat_map(|one| one.words.clone())
-            };
-            let cli = Cli::try_parse_from(
-                ["runner".into()]
-                    .into_iter()
-                    .chain(words(true))
-                    .chain(typed.clone()),
-            );
-            let cli = cli.map_err(|error| AppError::Unmatched(error.to_string()))?;
-            let may_run_commands = options.iter().all(|one| one.is_harmless || !takes(one));
-            let (products, options) = open(cli, text, may_run_commands)?;
+    pub fn open(
+        given: &Args,
+        environment: &Environment,
+        run: Option<&RunReader>,
+        text: &str,
+    ) -> Result<Self, CommandError> {
+        // Looking for the records has printed the notes about the settings.
+        let own = resolve(given, &Mode::Inquiry, environment, &|_| ());
+        let recorded = given.missing_from(&run.map(recorded_options).unwrap_or_default());
+        let mut given = given.clone();
+        // No option of a record, such as `--no-config`, may lift the sandbox that the user has asked for.
+        given.settings.sandbox |= own.is_ok_and(|request| request.subject.is_sandbox_of_user);
+        let attempt = |is_taken: &dyn Fn(&str) -> bool| -> Result<Self, CommandError> {
+            let (taken, dropped): (OptionValues, _) = recorded
+                .clone()
+                .into_iter()
+                .partition(|(name, _)| is_taken(name));
+            let args = given.with_recorded(&taken).map_err(io::Error::from)?;
+            let request = resolve(&args, &Mode::Inquiry, environment, &|_| ())?;
+            let may_run_commands = taken.keys().all(|name| is_harmless(name));
+            let (products, options) = open(&request, text, may_run_commands)?;
             Ok(Self {
                 products,
                 options,
-                taken: words(true).collect(),
-                dropped: words(false).collect(),
+                taken: words(&taken),
+                dropped: words(&dropped),
             })
         };
-        let is_own = run.is_some_and(RunReader::is_own);
-        let any = |harmless| options.iter().any(|one| one.is_harmless == harmless);
-        // Tests in the sandbox can change the record.
-        let is_sandboxed = options.iter().any(|one| one.words == ["--sandbox"])
-            || typed.iter().any(|it| it == "--sandbox");
+
         // The first attempt takes all options of the run. If that is not safe, or the tree cannot be opened so (the engine
         // may be gone), the second takes the harmless ones, and the last only those that restrict.
-        if is_own
-            && !is_sandboxed
-            && any(false)
+        // Tests in the sandbox can change the record.
+        let is_safe = run.is_some_and(RunReader::is_own)
+            && !given.settings.sandbox
+            && !recorded.contains_key("sandbox");
+        if is_safe
+            && !recorded.keys().all(|name| is_harmless(name))
             && let Ok(tree) = attempt(&|_| true)
         {
             return Ok(tree);
         }
-        if any(true)
-            && let Ok(tree) = attempt(&|one| one.is_harmless)
+        if recorded.keys().any(|name| is_harmless(name))
+            && let Ok(tree) = attempt(&is_harmless)
         {
             return Ok(tree);
         }
-        // Commands that the run refused or confined stay so.
-        attempt(&|one| one.words == ["--untrusted-tree"] || one.words == ["--sandbox"])
+        attempt(&|name| RESTRICTING.contains(&name))
     }
 
     /// Returns the full names of the tests that the text selects.
@@ -134,10 +110,11 @@ impl TodaysTree {
     }
 
     /// Whether TESTS that were typed in the directory `here` select a test; `None` if there are none, or they are invalid.
-    pub fn selects(&self, texts: &[OsString], here: PathBuf, path: &str) -> Option<bool> {
-        let texts = tree::texts("TESTS", texts)
-            .ok()
-            .filter(|texts| !texts.is_empty())?;
+    pub fn selects(&self, typed: &[String], here: PathBuf, path: &str) -> Option<bool> {
+        if typed.is_empty() {
+            return None;
+        }
+        let texts: Vec<String> = typed.iter().map(|text| Selection::selector(text)).collect();
         let options = Options {
             tests: PrintedNames::selectors(&texts),
             here: Some(here),
@@ -174,64 +151,68 @@ impl TodaysTree {
     }
 }
 
-fn is_given(arg: &Arg, matches: &ArgMatches) -> bool {
-    !arg.is_positional()
-        && matches.value_source(arg.get_id().as_str()) == Some(ValueSource::CommandLine)
-}
-
 /// Returns the options of a run that can change an outcome, each with its value.
 pub fn deciding_options(run: &RunReader) -> BTreeSet<String> {
-    let options = options_of(run, &|arg| {
-        !CHOOSING_OPTIONS.contains(&arg.get_id().as_str())
-    });
-    options.iter().map(|one| command_line(&one.words)).collect()
+    let mut options = BTreeSet::new();
+    for (name, value) in recorded_options(run) {
+        if !CHOOSING.contains(&name.as_str()) {
+            options.insert(command_line(&words_of(&name, &value)));
+        }
+    }
+    options
 }
 
-/// Returns the `wanted` ones among the options of a run that shape tests.
-fn options_of(run: &RunReader, wanted: &dyn Fn(&Arg) -> bool) -> Vec<RunOption> {
-    let argv = cli::recorded(&run.info().argv);
-    let Ok(matches) = Cli::command().try_get_matches_from(argv) else {
-        return Vec::new();
-    };
-    let shapes = |arg: &Arg| {
-        !OTHER_HEADINGS.contains(&arg.get_help_heading().unwrap_or_default())
-            && !OTHER_OPTIONS.contains(&arg.get_id().as_str())
-    };
-    let declared = all(Cli::OPTIONS);
-    let option = |arg: &Arg| RunOption {
-        words: rerun_command::option(arg, &matches),
-        is_harmless: declared
-            .iter()
-            .any(|one| arg.get_id() == one.field && one.class == Class::Harmless),
-    };
-    let counts = |arg: &&Arg| shapes(arg) && is_given(arg, &matches) && wanted(arg);
-    Cli::command()
-        .get_arguments()
-        .filter(counts)
-        .map(option)
+/// Returns the options of a run that shape its tests.
+fn recorded_options(run: &RunReader) -> OptionValues {
+    let request = &run.info().request;
+    [&request.subject, &request.selection, &request.invocation]
+        .into_iter()
+        .flat_map(Clone::clone)
         .collect()
 }
 
-fn open(mut cli: Cli, text: &str, may_run_commands: bool) -> Result<(Products, Options), AppError> {
+fn is_harmless(name: &str) -> bool {
+    all(Args::OPTIONS)
+        .iter()
+        .any(|option| option.class == Class::Harmless && option.key() == name)
+}
+
+fn words(options: &OptionValues) -> Vec<OsString> {
+    options
+        .iter()
+        .flat_map(|(name, value)| words_of(name, value))
+        .collect()
+}
+
+/// Returns a recorded option as it would be typed.
+fn words_of(name: &str, value: &Value) -> Vec<OsString> {
+    match value {
+        Value::Bool(_) => option_words(name, None),
+        Value::String(text) => option_words(name, Some(os_string(text))),
+        Value::Array(values) => values
+            .iter()
+            .flat_map(|value| words_of(name, value))
+            .collect(),
+        other => option_words(name, Some(other.to_string().into())),
+    }
+}
+
+/// Opens the tree for the tests that a text selects, whichever tests the request would select.
+fn open(
+    request: &Request,
+    text: &str,
+    may_run_commands: bool,
+) -> Result<(Products, Options), PlanError> {
     // As for --list, no engine is needed, and --untrusted-tree refuses commands.
-    cli.list = true;
-    // Looking for the records has printed the notices.
-    let (root, settings) = tree::enter(&mut cli, &|_| ())?;
-    let mut options = Options {
-        tests: PrintedNames::selectors(&[text.to_owned()]),
-        shard: None,
-        may_be_part: true,
-        exclude: Vec::new(),
-        ..tree::options_of_run(&cli, &settings, &root)?
-    };
-    options.listings.runner.take_if(|_| !may_run_commands);
-    let products = tree::open(
-        &cli.builds.choose(&settings, &root)?,
-        &options,
-        cli.special.repeats(None),
-    )?;
+    let mut setup = TreeSetup::for_tests(request, Intent::List)?;
+    setup.options.tests = PrintedNames::selectors(&[text.to_owned()]);
+    setup.options.may_be_part = true;
+    if !may_run_commands {
+        setup.options.listings.runner = None;
+    }
+    let products = setup.open(request.policy.repeats)?;
     products
         .find_tests()
-        .map_err(|error| AppError::Unreadable(error.to_string()))?;
-    Ok((products, options))
+        .map_err(|error| PlanError::Unreadable(error.to_string()))?;
+    Ok((products, setup.options))
 }

@@ -72,7 +72,7 @@ fn no_program_runs_that_a_record_names() {
             &[
                 "own/x (default): PASS",
                 "with --variants default",
-                "without --shell",
+                "without --command-prefix",
             ],
         );
         assert!(!tree.path("planted.ran").exists(), "{run}");

@@ -31,7 +31,7 @@ use super::step::{News, Socket, Step};
 const LOCAL: ExecutorId = ExecutorId(0);
 /// `--infra-wait`: longer than all faults of the liveness mode together.
 const INFRA_WAIT: Duration = Duration::from_secs(60);
-/// `--peer-timeout` is shorter than by default, which keeps histories short.
+/// `peer-timeout` is shorter than by default, which keeps histories short.
 const LIMITS: PeerLimits = PeerLimits {
     output_cap: flotilla_messages::ExecSettings::DEFAULT_OUTPUT_CAP,
     timeout: Duration::from_secs(30),

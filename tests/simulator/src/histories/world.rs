@@ -22,7 +22,7 @@ pub const FAULTS: &str = "faults during a run";
 /// In safety mode, runs are interrupted at this time, and must end within [`STOPPING`].
 const PATIENCE: Micros = 80 * SECOND;
 const STOPPING: Micros = 5 * SECOND;
-/// In liveness mode, runs must end by this time. A shared peer may keep one waiting for 30 times `--peer-timeout`.
+/// In liveness mode, runs must end by this time. A shared peer may keep one waiting for 30 times `peer-timeout`.
 const LAST_END: Micros = 3000 * SECOND;
 /// The time for daemons to settle after the last run and the last fault. It is too short for a dial that was taken
 /// for hopeless by mistake.

@@ -61,7 +61,7 @@ rm -rf "$dir" || { exec >&- 2>&-; sleep 30; rm -rf "$dir"; }
 const PILOT: &str = r#"#!/bin/sh
 dir=$1; shift
 platform=$(uname -m)-$(uname -s | tr A-Z a-z)
-[ -x "$dir/runner-$platform" ] || { echo "there is no runner for $platform (--worker-binaries)"; exit 1; }
+[ -x "$dir/runner-$platform" ] || { echo "there is no runner for $platform (launch.worker-binaries)"; exit 1; }
 exec "$dir/runner-$platform" --subcommand=worker --connect="$dir/token" --pilot="$SLURM_ARRAY_TASK_ID" \
   --jobs="${SLURM_CPUS_ON_NODE:-1}" "$@"
 "#;

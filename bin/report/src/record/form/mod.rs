@@ -219,7 +219,7 @@ forms! {
     /// Why a run ends early.
     struct StopForm {
         /// `interrupted`, `terminated`, `too_many_failures`, `total_timeout`, `infrastructure`, `engine_changed`,
-        /// `could_not_start` or `broken`.
+        /// `nothing_to_rerun`, `no_time_left`, `could_not_start` or `broken`.
         cause: Word,
     } optional {
         /// With `too_many_failures`, their number.
@@ -249,6 +249,8 @@ impl From<StopReason> for StopForm {
                 exit_code: exit_code.into(),
                 ..plain("could_not_start")
             },
+            StopReason::NothingToRerun => plain("nothing_to_rerun"),
+            StopReason::NoTimeLeft => plain("no_time_left"),
             StopReason::Broken => plain("broken"),
         }
     }
@@ -263,6 +265,8 @@ impl From<StopForm> for StopReason {
             "total_timeout" => Self::TotalTimeout,
             "infrastructure" => Self::Infrastructure,
             "engine_changed" => Self::EngineChanged,
+            "nothing_to_rerun" => Self::NothingToRerun,
+            "no_time_left" => Self::NoTimeLeft,
             "could_not_start" if form.exit_code != 0 => Self::CouldNotStart {
                 exit_code: form.exit_code.into(),
             },
@@ -416,6 +420,8 @@ forms! {
         listing: bool,
         /// The tests of `expected` that needed a rerun.
         flaky: u64,
+        /// The tests of `flaky` that make the run fail.
+        flaky_failures: u64,
         /// The tests of `expected` that failed, crashed or timed out, without the flaky ones.
         failed_as_expected: u64,
         /// The tests of `expected` that skipped themselves.
@@ -544,6 +550,7 @@ impl From<RunStats> for CountsForm {
         let Counts {
             expected,
             flaky,
+            flaky_failures,
             failed_as_expected,
             skipped,
             leaked,
@@ -563,6 +570,7 @@ impl From<RunStats> for CountsForm {
             unexpected,
             listing: !listing_complete,
             flaky,
+            flaky_failures,
             failed_as_expected,
             skipped,
             crashed,
@@ -587,6 +595,7 @@ impl CountsForm {
             counts: Counts {
                 expected: sum(|part| part.expected),
                 flaky: sum(|part| part.flaky),
+                flaky_failures: sum(|part| part.flaky_failures),
                 failed_as_expected: sum(|part| part.failed_as_expected),
                 skipped: sum(|part| part.skipped),
                 leaked: sum(|part| part.leaked),

@@ -22,6 +22,9 @@ pub const MAJOR_VERSION: u32 = 1;
 /// The minor version that this program writes. It reads all.
 pub const MINOR_VERSION: u32 = 0;
 
+/// Options with their values: `true`, a number, a text, or a list of texts.
+pub type OptionValues = BTreeMap<String, serde_json::Value>;
+
 forms! {
     /// The version of the format.
     struct FormatVersion {
@@ -54,8 +57,6 @@ forms! {
         unused_rules: Vec<String>,
         /// Why all tests run on its machine, if no peer can be asked.
         local_only: Option<String>,
-        /// Whether flaky tests make it fail.
-        flaky_fails: bool,
     }
 
     /// How and where a run was started.
@@ -81,6 +82,8 @@ forms! {
         jobs: usize,
         /// What chose its tests, apart from the shard: TESTS and filters, in a fixed order.
         selection: String,
+        /// What it was asked for, beyond what its files of settings say.
+        request: RequestForm,
         /// The name of the tree, if it is a project with suites of its own choice.
         project: Option<String>,
         /// The part of the tests that it runs.
@@ -91,6 +94,8 @@ forms! {
         builtin_argv: Vec<String>,
         /// The words that run a test again, before its name.
         again_argv: Vec<String>,
+        /// The variables with settings that belong before these words.
+        again_env: BTreeMap<String, String>,
         /// How to run the failed tests again.
         rerun: Option<RerunForm>,
         /// The directory of `--keep-compiled`.
@@ -103,6 +108,24 @@ forms! {
         imported: bool,
         /// If `runner runs merge` has made it, the number of its parts. The other fields are those of the first one.
         merged: usize,
+    }
+
+    /// What a run was asked for. Options have their long names without the dashes, and values as in `runner.toml`.
+    struct RequestForm {} optional {
+        /// The options that chose the builds, the engine and the expectations.
+        subject: OptionValues,
+        /// TESTS, as they were typed or listed.
+        tests: Vec<String>,
+        /// The values of `--exclude`.
+        exclude: Vec<String>,
+        /// The values of `--filter`.
+        filters: Vec<String>,
+        /// Whether it had `--rerun-failed`.
+        reruns: bool,
+        /// The further options that chose tests, such as `variants`.
+        selection: OptionValues,
+        /// The options that can change the result of a test.
+        invocation: OptionValues,
     }
 
     /// A shard.
@@ -205,7 +228,6 @@ impl StartForm {
             forecast,
             unused_rules,
             local_only,
-            flaky_fails,
         } = header;
         Self {
             format: FormatVersion {
@@ -221,7 +243,6 @@ impl StartForm {
             forecast: forecast.map(Into::into),
             unused_rules,
             local_only,
-            flaky_fails,
         }
     }
 }
@@ -238,7 +259,6 @@ impl From<StartForm> for RunHeader {
             forecast,
             unused_rules,
             local_only,
-            flaky_fails,
         } = form;
         Self {
             builds: each(builds),
@@ -248,7 +268,6 @@ impl From<StartForm> for RunHeader {
             forecast: forecast.map(Into::into),
             unused_rules,
             local_only,
-            flaky_fails,
         }
     }
 }
@@ -333,7 +352,7 @@ forms! {
 
     /// How a run ended. The line's counts are final.
     struct EndForm {
-        /// The runner's exit code, unless a report could not be written afterwards.
+        /// The runner's exit code.
         exit_code: u8,
         /// The time from the start to the last verdict, or to an early end.
         duration_ns: u64,
@@ -354,21 +373,19 @@ forms! {
         stopped: Option<StopForm>,
         /// What broke it off.
         reason: Option<String>,
-        /// Whether flaky tests make it fail.
-        flaky_fails: bool,
         /// Whether it fails if the total timeout cuts tests off.
         timeout_fails: bool,
         /// The tests that no machine could finish.
         infrastructure_errors: Vec<InfraErrorForm>,
         /// The peers from which verdicts came.
         peers: BTreeSet<String>,
-        /// What it left out of the selected tests.
+        /// What it left out of the selected tests and of its reports.
         omissions: Vec<OmissionForm>,
         /// The number of parts of the tree that were not understood.
         not_understood: usize,
     }
 
-    /// Tests that were selected but never listed.
+    /// Tests that were selected but never listed, or a report that could not be written.
     struct OmissionForm {
         /// What is left out, and why.
         reason: String,
@@ -432,7 +449,6 @@ impl EndForm {
             all_listed: summary.listing_complete,
             stopped: summary.stopped.map(Into::into),
             reason: cause,
-            flaky_fails: summary.flaky_fails,
             timeout_fails: summary.timeout_fails,
             infrastructure_errors: infra_errors.into_iter().map(error).collect(),
             peers: used_peers(&peers),
@@ -491,7 +507,6 @@ impl EndForm {
             listing_complete: self.all_listed,
             stopped: self.stopped.clone().map(Into::into),
             elapsed: Duration::from_nanos(self.duration_ns),
-            flaky_fails: self.flaky_fails,
             timeout_fails: self.timeout_fails,
         }
     }

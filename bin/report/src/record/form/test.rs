@@ -297,6 +297,8 @@ forms! {
         /// The number of the attempt, from 1.
         attempt: u32,
     } optional {
+        /// Whether the test was flaky, and that makes the run fail.
+        fails_as_flaky: bool,
         /// The peer that ran it.
         peer: Option<String>,
         /// The failing assertion after `FILE:LINE: `, else the judge's explanation, or why the test could not run.
@@ -423,6 +425,7 @@ impl From<TestReport> for ResultForm {
             id,
             outcome,
             as_expected,
+            fails_as_flaky,
             why,
             difference,
             case,
@@ -445,6 +448,7 @@ impl From<TestReport> for ResultForm {
             id,
             outcome: outcome_word(outcome),
             as_expected,
+            fails_as_flaky,
             attempt,
             peer: peer_of(place),
             reason: why,
@@ -476,6 +480,7 @@ impl From<ResultForm> for TestReport {
             id: form.id,
             outcome: outcome_of(&form.outcome),
             as_expected: form.as_expected,
+            fails_as_flaky: form.fails_as_flaky,
             why: form.reason,
             difference: form.difference,
             output: form.process.map(Into::into),

@@ -1,0 +1,117 @@
+//! Machines as people name them: `build7`, `10.0.0.7:9992`, `fe80::1%eth0`, `[fe80::1%eth0]:9992`.
+
+use std::io;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+/// How long a name server may take to answer.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Why a text leads to no machine.
+#[derive(Debug, thiserror::Error)]
+pub enum HostError {
+    /// The text has no host.
+    #[error("'{0}' does not name a host")]
+    Name(String),
+    /// What follows the host is no port.
+    #[error("'{0}' is not a port number")]
+    Port(String),
+    /// The system cannot look the host up.
+    #[error(transparent)]
+    Lookup(#[from] io::Error),
+    /// The host is known, but has no address.
+    #[error("it has no address")]
+    NoAddress,
+    /// No name server has answered in time.
+    #[error("timed out")]
+    TimedOut,
+}
+
+/// Splits a text into the host and its port, if it has one.
+///
+/// # Errors
+/// What is wrong with the text.
+pub fn split(text: &str) -> Result<(&str, Option<u16>), HostError> {
+    let (host, port) = match text.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+        Some((host, "")) => (host, None),
+        Some((host, rest)) => (host, Some(rest.strip_prefix(':').unwrap_or(rest))),
+        None => match text.split_once(':') {
+            // An IPv6 address has several colons.
+            Some((host, port)) if !port.contains(':') => (host, Some(port)),
+            _ => (text, None),
+        },
+    };
+    if host.is_empty() || host.contains([' ', '[', ']']) {
+        return Err(HostError::Name(text.into()));
+    }
+    let parse = |port: &str| port.parse().map_err(|_| HostError::Port(port.into()));
+    Ok((host, port.map(parse).transpose()?))
+}
+
+/// Returns the address of a host. The system knows the interfaces that link-local addresses name.
+///
+/// # Errors
+/// Why there is none.
+pub async fn look_up(text: &str, default_port: u16) -> Result<SocketAddr, HostError> {
+    let (host, port) = split(text)?;
+    let found = tokio::net::lookup_host((host, port.unwrap_or(default_port)));
+    let found = tokio::time::timeout(LOOKUP_TIMEOUT, found)
+        .await
+        .map_err(|_| HostError::TimedOut)?;
+    found?.next().ok_or(HostError::NoAddress)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hosts_are_told_from_ports() {
+        for (text, host, port) in [
+            ("build7", "build7", None),
+            ("build7:9992", "build7", Some(9992)),
+            ("10.0.0.7:1", "10.0.0.7", Some(1)),
+            ("fd91::2", "fd91::2", None),
+            ("::1", "::1", None),
+            ("fe80::1%eth0", "fe80::1%eth0", None),
+            ("[fe80::1%eth0]:9992", "fe80::1%eth0", Some(9992)),
+            ("[fd91::2]", "fd91::2", None),
+        ] {
+            assert_eq!(split(text).unwrap(), (host, port), "{text}");
+        }
+        for text in [
+            "",
+            ":1",
+            "build7:",
+            "build7:http",
+            "build7:70000",
+            "[::1]9992x",
+            "a b",
+            "[::1",
+        ] {
+            assert!(split(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn an_address_needs_no_name_server_and_keeps_its_interface() {
+        actix::System::new().block_on(async {
+            let found = |text: &'static str| look_up(text, 9992);
+            assert_eq!(
+                found("10.0.0.7").await.unwrap().to_string(),
+                "10.0.0.7:9992"
+            );
+            assert_eq!(
+                found("[fd91::2]:7").await.unwrap().to_string(),
+                "[fd91::2]:7"
+            );
+            assert!(found("fe80::1%no-such-interface").await.is_err());
+            if cfg!(target_os = "linux") {
+                assert_eq!(
+                    found("fe80::1%lo").await.unwrap().to_string(),
+                    "[fe80::1%1]:9992"
+                );
+            }
+        });
+    }
+}

@@ -1,0 +1,490 @@
+//! How the tests' results changed from one run to another, for `runner diff` and the HTML report.
+
+mod results;
+
+use std::collections::BTreeSet;
+use std::fmt::Display;
+
+use flotilla_messages::untrusted::{SHORT, untrusted_text};
+use flotilla_messages::{Outcome, Verdict};
+use serde::Serialize;
+
+use crate::format::sentence;
+use crate::printable::on_one_line;
+
+pub use results::{NamedTest, Results, ResultsError, Seen, Telling};
+
+/// A test that is different in the two runs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct ChangedTest {
+    /// The test.
+    #[serde(flatten)]
+    pub test: NamedTest,
+    /// What it did in the earlier run: a verdict such as FAIL or XFAIL, or words.
+    pub before: String,
+    /// What it did in the later run.
+    pub now: String,
+}
+
+/// The difference between two runs, by what the tests did, whatever was expected. A test is in at most one of the lists,
+/// not counting `flaky`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Difference {
+    /// Tests that fail and did not fail before. An expected failure is among them only if the test passed before.
+    pub newly_failing: Vec<ChangedTest>,
+    /// Tests that failed and pass now.
+    pub newly_passing: Vec<ChangedTest>,
+    /// Tests that do the same as before, which was unexpected and is expected now.
+    pub expected_now: Vec<ChangedTest>,
+    /// Tests that do the same as before, which was expected and is unexpected now.
+    pub not_expected_any_more: Vec<ChangedTest>,
+    /// Tests that failed unexpectedly, if the newer file does not say what they do now.
+    pub not_unexpected_any_more: Vec<ChangedTest>,
+    /// Tests that failed and still fail, as expected or not.
+    pub still_failing: Vec<ChangedTest>,
+    /// Tests that failed and then passed, within the later run.
+    pub flaky: Vec<NamedTest>,
+    /// Tests that had a verdict and are skipped now, with the rule or option.
+    pub skipped_now: Vec<ChangedTest>,
+    /// Tests that had a verdict and have none now.
+    pub not_run_any_more: Vec<NamedTest>,
+    /// Tests without a verdict in the earlier run that have one now and are not in `newly_failing`.
+    pub new_tests: Vec<NamedTest>,
+    /// Whether tests could not be compared, because a run is incomplete or the runs selected different ones.
+    pub is_partial: bool,
+    /// Notes on that, and on what the files do not say.
+    pub notes: Vec<String>,
+}
+
+impl Difference {
+    /// Compares an earlier and a later run.
+    pub fn between(old: &Results, new: &Results) -> Self {
+        let mut difference = Self {
+            flaky: new.flaky.iter().cloned().collect(),
+            ..Self::default()
+        };
+        let tests: BTreeSet<&NamedTest> = old.tests().chain(new.tests()).collect();
+        for test in tests {
+            let before = old.seen(test);
+            let had_failed =
+                old.flaky.contains(test) || matches!(before, Seen::Verdict(it) if it.is_failure());
+            if new.flaky_failures.contains(test) && !had_failed {
+                let test = test.clone();
+                let before = words(&before);
+                difference.newly_failing.push(ChangedTest {
+                    test,
+                    before,
+                    now: "flaky".into(),
+                });
+            } else {
+                difference.add(test, before, new.seen(test));
+            }
+        }
+        difference.notes = notes(old, new);
+        difference.is_partial = old.gaps.is_some() || new.gaps.is_some();
+        if !difference.is_partial {
+            difference.note_selections(old, new);
+        }
+        difference
+    }
+
+    /// Tests come and go with the tree, which is a difference like any other. If other options are the reason, the runs
+    /// are not comparable.
+    fn note_selections(&mut self, old: &Results, new: &Results) {
+        let (Some(before), Some(now)) = (&old.selection, &new.selection) else {
+            return;
+        };
+        let only_old = old.ran().filter(|test| !new.has_run(test)).count();
+        let only_new = new.ran().filter(|test| !old.has_run(test)).count();
+        if before == now || only_old + only_new == 0 {
+            return;
+        }
+        self.is_partial = true;
+        let [before, now] = [before, now].map(|text| untrusted_text(text, SHORT));
+        self.notes.push(format!(
+            "the runs selected different tests ('{before}', then '{now}'): {only_old} ran only in the older one, and \
+             {only_new} only in the newer one"
+        ));
+    }
+
+    fn add(&mut self, test: &NamedTest, before: Seen, now: Seen) {
+        let changed = || ChangedTest {
+            test: test.clone(),
+            before: words(&before),
+            now: words(&now),
+        };
+        let had_verdict = matches!(before, Seen::Verdict(_));
+        let is_new = matches!(before, Seen::NotRun | Seen::Skipped(_));
+        let list = match (&before, &now) {
+            (Seen::Verdict(before), Seen::Verdict(now)) => {
+                match (before.is_failure(), now.is_failure()) {
+                    (false, true) => &mut self.newly_failing,
+                    (true, false) => &mut self.newly_passing,
+                    _ if !before.as_expected && now.as_expected => &mut self.expected_now,
+                    _ if before.as_expected && !now.as_expected => &mut self.not_expected_any_more,
+                    (true, true) => &mut self.still_failing,
+                    (false, false) => return,
+                }
+            }
+            // The test did not run before, or V8's file does not list it.
+            (_, Seen::Verdict(now)) if now.is_failure() && !now.as_expected => {
+                &mut self.newly_failing
+            }
+            (
+                Seen::Verdict(Verdict {
+                    as_expected: false, ..
+                }),
+                Seen::Unlisted,
+            ) => &mut self.not_unexpected_any_more,
+            (_, Seen::Skipped(_)) if had_verdict => &mut self.skipped_now,
+            (_, Seen::Verdict(_)) if is_new => {
+                self.new_tests.push(test.clone());
+                return;
+            }
+            (_, Seen::NotRun) if had_verdict => {
+                self.not_run_any_more.push(test.clone());
+                return;
+            }
+            _ => return,
+        };
+        list.push(changed());
+    }
+
+    /// The number of tests that still fail, and were and are expected to.
+    fn still_failing_as_expected(&self) -> usize {
+        let is_expected =
+            |word: &str| Verdict::named(word).is_some_and(|verdict| verdict.as_expected);
+        self.still_failing
+            .iter()
+            .filter(|one| is_expected(&one.now))
+            .count()
+    }
+}
+
+/// Describes what a test did: reads well after "it was ".
+fn words(seen: &Seen) -> String {
+    match seen {
+        Seen::Verdict(Verdict {
+            outcome: Outcome::Pass,
+            as_expected: true,
+        }) => "PASS".into(),
+        Seen::Verdict(verdict) => verdict.as_str().into(),
+
+        Seen::Unlisted => "as expected or not run".into(),
+        Seen::Skipped(rule) => format!("skipped: {rule}"),
+        Seen::NotRun => "not run".into(),
+    }
+}
+
+/// Notes on what is unknown because of a file's format, and on incomplete runs.
+fn notes(old: &Results, new: &Results) -> Vec<String> {
+    let mut notes = Vec::new();
+    for (which, results) in [("older", old), ("newer", new)] {
+        if results.telling == Telling::Nothing {
+            notes.push(format!("the {which} file does not distinguish tests that ran as expected from tests that did not run"));
+        }
+        if let Some(gaps) = &results.gaps {
+            notes.push(format!("the {which} run is incomplete: {gaps}"));
+        }
+    }
+    notes
+}
+
+/// How many tests a list names that needs no action.
+const MAX_NAMED: usize = 20;
+
+impl Difference {
+    /// The difference as text.
+    pub fn text(&self) -> String {
+        let mut text = String::new();
+        let changed =
+            |one: &ChangedTest| format!("{}: {} (it was {})", one.test, one.now, one.before);
+        let now = |one: &ChangedTest| format!("{}: {}", one.test, one.now);
+        let before = |one: &ChangedTest| format!("{}: it was {}", one.test, one.before);
+        section(
+            &mut text,
+            "newly failing",
+            self.newly_failing.iter().map(changed),
+            usize::MAX,
+        );
+        section(
+            &mut text,
+            "newly passing",
+            self.newly_passing.iter().map(before),
+            usize::MAX,
+        );
+        section(
+            &mut text,
+            "no longer expected",
+            self.not_expected_any_more.iter().map(changed),
+            usize::MAX,
+        );
+        section(
+            &mut text,
+            "now expected",
+            self.expected_now.iter().map(changed),
+            MAX_NAMED,
+        );
+        let either = self.not_unexpected_any_more.iter().map(changed);
+        section(&mut text, "no longer unexpected", either, MAX_NAMED);
+        section(
+            &mut text,
+            "flaky",
+            self.flaky.iter().map(ToString::to_string),
+            usize::MAX,
+        );
+        self.add_still_failing(&mut text);
+        section(
+            &mut text,
+            "now skipped",
+            self.skipped_now.iter().map(now),
+            MAX_NAMED,
+        );
+        section(
+            &mut text,
+            "no longer run",
+            self.not_run_any_more.iter(),
+            MAX_NAMED,
+        );
+        section(&mut text, "new", self.new_tests.iter(), MAX_NAMED);
+        if text.is_empty() {
+            let among = if self.is_partial {
+                " among the tests that ran in both"
+            } else {
+                ""
+            };
+            line(&mut text, &format!("No differences{among}."));
+        }
+        for note in &self.notes {
+            line(
+                &mut text,
+                &sentence(&format!("Note: {}", on_one_line(note))),
+            );
+        }
+        text
+    }
+
+    /// Adds the number of tests that still fail, and names those that fail in another way.
+    fn add_still_failing(&self, text: &mut String) {
+        let expected = match self.still_failing_as_expected() {
+            0 => String::new(),
+            expected => format!(" ({expected} as expected)"),
+        };
+        let otherwise: Vec<&ChangedTest> = self
+            .still_failing
+            .iter()
+            .filter(|one| one.before != one.now)
+            .collect();
+        let tail = if otherwise.is_empty() {
+            "."
+        } else {
+            "; these fail differently:"
+        };
+        if !self.still_failing.is_empty() {
+            line(
+                text,
+                &format!("{} still failing{expected}{tail}", self.still_failing.len()),
+            );
+        }
+        for one in otherwise {
+            line(
+                text,
+                &format!("  {}: {} (it was {})", one.test, one.now, one.before),
+            );
+        }
+    }
+
+    /// The difference as one JSON object.
+    pub fn json(&self) -> String {
+        // Cannot fail: strings in lists only.
+        let mut text = serde_json::to_string(self).unwrap_or_default();
+        text.push('\n');
+        text
+    }
+}
+
+/// Adds `3 WHAT:` and one line for each test, at most `limit` of them; nothing if there are none.
+fn section<T: Display>(
+    text: &mut String,
+    what: &str,
+    tests: impl ExactSizeIterator<Item = T>,
+    limit: usize,
+) {
+    let count = tests.len();
+    if count == 0 {
+        return;
+    }
+    line(text, &format!("{count} {what}:"));
+    for test in tests.take(limit) {
+        line(text, &format!("  {test}"));
+    }
+    if count > limit {
+        line(
+            text,
+            &format!("  ... and {} more (--json has all)", count - limit),
+        );
+    }
+}
+
+fn line(text: &mut String, line: &str) {
+    text.push_str(line);
+    text.push('\n');
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// Returns results in which each of these tests has a verdict: `a PASS`, `b XFAIL`.
+    fn results(telling: Telling, tests: &[&str]) -> Results {
+        let mut lists = std::collections::BTreeMap::<&str, Vec<&str>>::new();
+        let mut unexpected = Vec::new();
+        for test in tests {
+            let (name, word) = test.split_once(' ').unwrap();
+            lists.entry(word).or_default().push(name);
+            let verdict = Verdict::named(word).unwrap();
+            if !verdict.as_expected {
+                let expected = if verdict.is_failure() { "PASS" } else { "FAIL" };
+                unexpected.push(
+                    serde_json::json!({"name": format!("s/{name}"), "variant": "v",
+                    "result": verdict.outcome.as_str(), "expected": [expected]}),
+                );
+            }
+        }
+        let mut file = serde_json::json!({"results": unexpected});
+        match telling {
+            Telling::Nothing => {}
+
+            Telling::Outcomes => {
+                let names = |(word, names)| (word, serde_json::json!({"v": {"s": names}}));
+                file["verdicts"] = lists
+                    .into_iter()
+                    .map(names)
+                    .map(|(word, names)| (word.to_owned(), names))
+                    .collect();
+            }
+        }
+        Results::parse(file.to_string().as_bytes()).unwrap()
+    }
+
+    /// Returns a list as `name: before, now`.
+    fn shown(list: &[ChangedTest]) -> Vec<String> {
+        list.iter()
+            .map(|one| format!("{}: {}, {}", one.test.name, one.before, one.now))
+            .collect()
+    }
+
+    fn names(list: &[NamedTest]) -> Vec<&str> {
+        list.iter().map(|test| test.name.as_str()).collect()
+    }
+
+    /// A test that failed as expected was taken for one that passed.
+    #[test]
+    fn tests_are_compared_by_what_they_did_and_not_by_what_was_expected() {
+        let old = results(
+            Telling::Outcomes,
+            &[
+                "a FAIL", "b XFAIL", "c PASS", "d XFAIL", "e XPASS", "f PASS",
+            ],
+        );
+        let new = results(
+            Telling::Outcomes,
+            &[
+                "a XFAIL", "b FAIL", "c XFAIL", "d PASS", "e PASS", "f XPASS",
+            ],
+        );
+        let difference = Difference::between(&old, &new);
+        assert_eq!(shown(&difference.newly_failing), ["s/c: PASS, XFAIL"]);
+        assert_eq!(shown(&difference.newly_passing), ["s/d: XFAIL, PASS"]);
+        assert_eq!(
+            shown(&difference.expected_now),
+            ["s/a: FAIL, XFAIL", "s/e: XPASS, PASS"]
+        );
+        assert_eq!(
+            shown(&difference.not_expected_any_more),
+            ["s/b: XFAIL, FAIL", "s/f: PASS, XPASS"]
+        );
+        assert!(difference.still_failing.is_empty() && difference.notes.is_empty());
+    }
+
+    #[test]
+    fn new_tests_count_as_failing_only_if_that_is_unexpected() {
+        let old = results(Telling::Outcomes, &["a PASS", "b FAIL", "c XFAIL"]);
+        let new = results(
+            Telling::Outcomes,
+            &["b CRASH", "c XFAIL", "m FAIL", "n XFAIL", "o PASS"],
+        );
+        let difference = Difference::between(&old, &new);
+        assert_eq!(shown(&difference.newly_failing), ["s/m: not run, FAIL"]);
+        assert_eq!(
+            names(&difference.new_tests),
+            ["s/n", "s/o"],
+            "a test is listed once"
+        );
+        assert_eq!(names(&difference.not_run_any_more), ["s/a"]);
+        assert_eq!(
+            shown(&difference.still_failing),
+            ["s/b: FAIL, CRASH", "s/c: XFAIL, XFAIL"]
+        );
+        assert_eq!(difference.still_failing_as_expected(), 1);
+    }
+
+    #[test]
+    fn gaps_in_the_files_of_v8_are_not_guessed() {
+        let old = ["a FAIL", "b PASS", "c FAIL", "d XFAIL"];
+        let new = ["a XFAIL", "b FAIL", "c FAIL", "d XFAIL"];
+        let telling = Telling::Nothing;
+        let difference =
+            Difference::between(&results(telling, &old), &results(Telling::Outcomes, &new));
+        let before = "as expected or not run";
+        assert_eq!(
+            shown(&difference.newly_failing),
+            [format!("s/b: {before}, FAIL")]
+        );
+        assert_eq!(shown(&difference.expected_now), ["s/a: FAIL, XFAIL"]);
+        assert_eq!(
+            (difference.still_failing.len(), difference.notes.len()),
+            (1, 1)
+        );
+        let difference =
+            Difference::between(&results(Telling::Outcomes, &old), &results(telling, &new));
+        assert_eq!(shown(&difference.newly_failing), ["s/b: PASS, FAIL"]);
+        assert_eq!(
+            shown(&difference.not_unexpected_any_more),
+            [format!("s/a: FAIL, {before}")]
+        );
+        assert!(difference.newly_passing.is_empty() && difference.not_run_any_more.is_empty());
+    }
+
+    proptest! {
+        #[test]
+        fn a_run_does_not_differ_from_itself_and_nothing_is_lost(
+            old in prop::collection::btree_map("[a-f]", 0..8_usize, 0..6),
+            new in prop::collection::btree_map("[a-f]", 0..8_usize, 0..6),
+        ) {
+            const WORDS: [&str; 8] =
+                ["PASS", "FAIL", "CRASH", "TIMEOUT", "XPASS", "XFAIL", "XFAIL (CRASH)", "XFAIL (TIMEOUT)"];
+            let made = |tests: &std::collections::BTreeMap<String, usize>| {
+                let tests: Vec<String> = tests.iter().map(|(name, word)| format!("{name} {}", WORDS[*word])).collect();
+                results(Telling::Outcomes, &tests.iter().map(String::as_str).collect::<Vec<_>>())
+            };
+            let old = made(&old);
+            let new = made(&new);
+            let same = Difference::between(&old, &old);
+            prop_assert!(same.newly_failing.is_empty() && same.newly_passing.is_empty());
+            prop_assert!(same.not_run_any_more.is_empty() && same.new_tests.is_empty());
+            let there = Difference::between(&old, &new);
+            let back = Difference::between(&new, &old);
+            let failing_now = |one: &&ChangedTest| one.before == "not run";
+            let failing = back.newly_failing.iter().filter(failing_now).map(|one| one.test.clone());
+            let mut new: Vec<NamedTest> = back.new_tests.iter().cloned().chain(failing).collect();
+            new.sort();
+            prop_assert_eq!(&new, &there.not_run_any_more);
+            let failing = |list: &[ChangedTest]| list.iter().filter(|one| one.before != "not run").count();
+            prop_assert_eq!(failing(&there.newly_failing), back.newly_passing.len());
+            prop_assert_eq!(there.expected_now.len(), back.not_expected_any_more.len());
+        }
+    }
+}

@@ -1,0 +1,551 @@
+//! Reads files of results.
+
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the user names these files, which may be pipes or devices"
+)]
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::{fmt, io};
+
+use flotilla_messages::name::typed;
+use flotilla_messages::{Cases, Conclusion, Event, EventKind, Outcome, TestName, Verdict};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize};
+
+use crate::record::{RecordError, RunReader};
+use crate::{Context, TestNames};
+
+/// Why a file of results cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum ResultsError {
+    /// The file cannot be read.
+    #[error("cannot read {}: {source}", path.display())]
+    Read {
+        /// The file.
+        path: PathBuf,
+        /// The system's error.
+        source: io::Error,
+    },
+    /// The file is not JSON, or does not hold results.
+    #[error("cannot compare {}: it contains no test results: {source}", path.display())]
+    Content {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong, with line and column.
+        source: serde_json::Error,
+    },
+}
+
+/// A test as a file of results names it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct NamedTest {
+    /// `suite/name`.
+    pub name: String,
+    /// The variant, and the subtest if there is one: `default, strict`; empty if the file has none.
+    pub variant: String,
+    /// The build, such as `x64.release`, if a file has the results of several; else empty.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub build: String,
+}
+
+impl fmt::Display for NamedTest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&typed(&self.name))?;
+        match (self.variant.as_str(), self.build.as_str()) {
+            ("", "") => Ok(()),
+            (variant, "") => write!(f, " ({variant})"),
+            ("", build) => write!(f, " ({build})"),
+            (variant, build) => write!(f, " ({variant}, {build})"),
+        }
+    }
+}
+
+/// How much a file tells of tests that were as expected.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Telling {
+    /// Nothing: the files of V8's own runners.
+    Nothing,
+
+    /// The outcomes.
+    #[default]
+    Outcomes,
+}
+
+/// What a file says about a test.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Seen {
+    /// The test has this verdict.
+    Verdict(Verdict),
+
+    /// The test was as expected or did not run.
+    Unlisted,
+    /// The test was skipped, by this rule or option.
+    Skipped(String),
+    /// The test did not run.
+    NotRun,
+}
+
+/// The content of a file of results.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Results {
+    /// How much the file tells.
+    pub telling: Telling,
+    /// The tests that the file names, without skipped ones.
+    tests: BTreeMap<NamedTest, Verdict>,
+    /// Tests that failed and then passed.
+    pub flaky: BTreeSet<NamedTest>,
+    /// Those of them that count as failures.
+    pub flaky_failures: BTreeSet<NamedTest>,
+    /// Skipped tests with the rule or option. Those skipped in every variant have none.
+    skipped: BTreeMap<NamedTest, String>,
+    /// Why the run is incomplete, if it is.
+    pub gaps: Option<String>,
+    /// What chose the tests, if the file says.
+    pub selection: Option<String>,
+}
+
+/// One run's results. V8's runners before 9 write a list of them, one for each architecture and mode.
+#[derive(Deserialize)]
+#[serde(expecting = "an object with results")]
+struct ResultsFile {
+    arch: Option<String>,
+    mode: Option<String>,
+    results: Vec<AttemptRecord>,
+
+    verdicts: Option<BTreeMap<VerdictWord, TestNames>>,
+    #[serde(default)]
+    skipped: Vec<SkippedRecord>,
+    conclusion: Option<Conclusion>,
+    selection: Option<String>,
+}
+
+/// One attempt at one test.
+#[derive(Deserialize)]
+#[serde(expecting = "an object with name and result")]
+struct AttemptRecord {
+    name: String,
+    #[serde(default)]
+    variant: Option<String>,
+    #[serde(default)]
+    subtest: Option<String>,
+    #[serde(deserialize_with = "outcome")]
+    result: Outcome,
+    #[serde(default)]
+    expected: Vec<String>,
+    #[serde(default)]
+    run: u32,
+    #[serde(default)]
+    flaky: bool,
+    #[serde(default)]
+    fails_as_flaky: bool,
+}
+
+/// Tests that were skipped for the same reason.
+#[derive(Deserialize)]
+struct SkippedRecord {
+    rule: String,
+    tests: TestNames,
+}
+
+/// A verdict in the words of our own reports.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct VerdictWord(Verdict);
+
+impl<'de> Deserialize<'de> for VerdictWord {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let word = String::deserialize(deserializer)?;
+        Verdict::named(&word)
+            .map(Self)
+            .ok_or_else(|| D::Error::custom(format!("unknown verdict '{word}'")))
+    }
+}
+
+fn outcome<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Outcome, D::Error> {
+    let word = String::deserialize(deserializer)?;
+    Outcome::named(&word).ok_or_else(|| D::Error::custom(format!("unknown outcome '{word}'")))
+}
+
+impl Results {
+    /// Reads a file.
+    ///
+    /// # Errors
+    /// [`ResultsError`].
+    pub fn read(path: &Path) -> Result<Self, ResultsError> {
+        let bytes = std::fs::read(path).map_err(|source| ResultsError::Read {
+            path: path.into(),
+            source,
+        })?;
+        Self::parse(&bytes).map_err(|source| ResultsError::Content {
+            path: path.into(),
+            source,
+        })
+    }
+
+    /// Reads the log of a run.
+    ///
+    /// # Errors
+    /// The log is damaged.
+    pub fn from_run(reader: &mut RunReader) -> Result<Self, RecordError> {
+        Self::from_watched_run(reader, &mut |_| ())
+    }
+
+    /// Reads the log of a run, and passes each event on to `watcher`.
+    ///
+    /// # Errors
+    /// The log is damaged.
+    pub fn from_watched_run(
+        reader: &mut RunReader,
+        watcher: &mut dyn FnMut(&Event),
+    ) -> Result<Self, RecordError> {
+        let test = |name: &TestName| NamedTest {
+            name: name.path(),
+            variant: name.variation(),
+            build: String::new(),
+        };
+        let selection = Some(Context::from_record(reader).selection_with_shard());
+        let mut results = Self {
+            selection,
+            ..Self::default()
+        };
+        let mut note = |event: &Event| match &event.kind {
+            EventKind::Finished(report) => {
+                if report.flaky() {
+                    results.flaky.insert(test(&report.name));
+                }
+                if report.fails_as_flaky {
+                    results.flaky_failures.insert(test(&report.name));
+                }
+                if let Some(reason) = report.skip_reason() {
+                    results
+                        .skipped
+                        .insert(test(&report.name), reason.to_owned());
+                } else {
+                    results.tests.insert(test(&report.name), report.verdict());
+                }
+            }
+            EventKind::RunFinished(end) => results.gaps = end.conclusion().incomplete_because(),
+            _ => {}
+        };
+        reader.play(&mut |event| {
+            note(event);
+            watcher(event);
+        })?;
+        results.skipped.extend(
+            reader
+                .cases()
+                .skipped_tests()
+                .map(|one| (test(&one.name), one.skip.rule)),
+        );
+        Ok(results)
+    }
+
+    /// Reads a file's content.
+    ///
+    /// # Errors
+    /// The bytes are not JSON, or do not hold results.
+    pub fn parse(bytes: &[u8]) -> Result<Self, serde_json::Error> {
+        let documents: Vec<ResultsFile> = if bytes.trim_ascii_start().starts_with(b"[") {
+            serde_json::from_slice(bytes)?
+        } else {
+            vec![serde_json::from_slice(bytes)?]
+        };
+        if documents.is_empty() {
+            return Err(serde_json::Error::custom("the list of runs is empty"));
+        }
+        let several = documents.len() > 1;
+        let telling = documents
+            .iter()
+            .map(ResultsFile::telling)
+            .min()
+            .unwrap_or(Telling::Nothing);
+        let mut results = Self {
+            telling,
+            ..Self::default()
+        };
+        for document in documents {
+            let part = |text: &Option<String>| text.clone().unwrap_or_default();
+            let build = if several {
+                format!("{}.{}", part(&document.arch), part(&document.mode))
+            } else {
+                String::new()
+            };
+            results.add(document, &build);
+        }
+        Ok(results)
+    }
+
+    fn add(&mut self, document: ResultsFile, build: &str) {
+        let is_ours = document.telling() != Telling::Nothing;
+        let test = |variant: &str, name: String| NamedTest {
+            name,
+            variant: variant.into(),
+            build: build.into(),
+        };
+
+        // The file has the unexpected results, and those of reruns; the last one counts.
+        for record in document.results {
+            let parts = [record.variant, record.subtest];
+            let variant = parts.into_iter().flatten().collect::<Vec<_>>().join(", ");
+            let test = test(&variant, record.name);
+            let as_expected = record
+                .expected
+                .iter()
+                .any(|word| word == record.result.as_str());
+            let is_flaky = if is_ours {
+                record.flaky
+            } else {
+                record.run > 1 && as_expected
+            };
+            if record.fails_as_flaky {
+                self.flaky_failures.insert(test.clone());
+            }
+            if is_flaky {
+                self.flaky.insert(test.clone());
+            } else {
+                self.flaky.remove(&test);
+            }
+            self.tests.insert(
+                test,
+                Verdict {
+                    outcome: record.result,
+                    as_expected: is_flaky,
+                },
+            );
+        }
+        for (VerdictWord(verdict), names) in document.verdicts.into_iter().flatten() {
+            self.tests.extend(
+                names
+                    .tests()
+                    .map(|(variant, name)| (test(variant, name), verdict)),
+            );
+        }
+        for SkippedRecord { rule, tests } in document.skipped {
+            self.skipped.extend(
+                tests
+                    .tests()
+                    .map(|(variant, name)| (test(variant, name), rule.clone())),
+            );
+        }
+        self.gaps = document
+            .conclusion
+            .and_then(|conclusion| conclusion.incomplete_because());
+        self.selection = document.selection;
+    }
+
+    /// Returns the tests that ran, as far as the file names them.
+    pub fn ran(&self) -> impl Iterator<Item = &NamedTest> {
+        self.tests.keys()
+    }
+
+    /// Whether a test is among [those that ran](Self::ran).
+    pub fn has_run(&self, test: &NamedTest) -> bool {
+        self.tests.contains_key(test)
+    }
+
+    /// Returns the tests that the file names.
+    pub fn tests(&self) -> impl Iterator<Item = &NamedTest> {
+        self.tests.keys().chain(self.skipped.keys())
+    }
+
+    /// Returns what the file says about a test.
+    pub fn seen(&self, test: &NamedTest) -> Seen {
+        let in_all_variants = || NamedTest {
+            variant: String::new(),
+            ..test.clone()
+        };
+        if let Some(verdict) = self.tests.get(test) {
+            return Seen::Verdict(*verdict);
+        }
+        let rule = self
+            .skipped
+            .get(test)
+            .or_else(|| self.skipped.get(&in_all_variants()));
+        match (rule, self.telling) {
+            (Some(rule), _) => Seen::Skipped(rule.clone()),
+            (None, Telling::Nothing) => Seen::Unlisted,
+            (None, _) => Seen::NotRun,
+        }
+    }
+}
+
+impl ResultsFile {
+    fn telling(&self) -> Telling {
+        if self.verdicts.is_some() {
+            Telling::Outcomes
+        } else {
+            Telling::Nothing
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn parsed(text: &str) -> Results {
+        Results::parse(text.as_bytes()).unwrap()
+    }
+
+    /// Returns the tests with verdicts as the file tells them, in the printed form.
+    fn told(results: &Results) -> Vec<String> {
+        let told = |(test, verdict)| format!("{test}: {verdict}");
+        results.tests.iter().map(told).collect()
+    }
+
+    #[test]
+    fn our_own_files_have_the_verdict_of_each_test() {
+        let results = parsed(
+            r#"{"results": [
+                {"name": "s/f", "variant": "default", "run": 1, "result": "FAIL", "expected": ["PASS"], "flaky": true},
+                {"name": "s/f", "variant": "default", "run": 2, "result": "PASS", "expected": ["PASS"], "flaky": true},
+                {"name": "s/b", "variant": "default", "subtest": "strict", "result": "PASS", "expected": ["FAIL"]}
+            ],
+            "verdicts": {"PASS": {"default": {"s": ["a", "f"]}}, "XPASS": {"default, strict": {"s": ["b"]}},
+                         "XFAIL (CRASH)": {"default": {"s": ["c"]}}},
+            "skipped": [{"rule": "d*", "tests": {"": {"s": ["d"]}}}],
+            "conclusion": {"status": "incomplete", "exit_code": 3, "failures": [], "gaps": ["7 not run"]}}"#,
+        );
+        let wanted = [
+            "s/a (default): PASS",
+            "s/b (default, strict): XPASS",
+            "s/c (default): XFAIL (CRASH)",
+        ];
+        assert_eq!(told(&results)[..3], wanted);
+        assert_eq!(
+            results
+                .flaky
+                .iter()
+                .map(ToString::to_string)
+                .collect::<Vec<_>>(),
+            ["s/f (default)"]
+        );
+        assert_eq!(
+            (results.telling, results.gaps.as_deref()),
+            (Telling::Outcomes, Some("7 not run"))
+        );
+        let named = |name: &str| NamedTest {
+            name: name.into(),
+            variant: "stress".into(),
+            build: String::new(),
+        };
+        assert_eq!(
+            results.seen(&named("s/d")),
+            Seen::Skipped("d*".into()),
+            "in every variant"
+        );
+        assert_eq!(results.seen(&named("s/e")), Seen::NotRun);
+    }
+
+    #[test]
+    fn v8s_own_files_of_all_versions_are_read() {
+        let record = |name: &str, run: u32, result: &str| {
+            format!(
+                r#"{{"name": "{name}", "variant": "stress", "run": {run}, "result": "{result}", "expected": ["PASS"], "flags": []}}"#
+            )
+        };
+        let of_92 = format!(
+            r#"{{"results": [{}, {}, {}, {}], "slowest_tests": [], "duration_mean": 0.1, "test_total": 9}}"#,
+            record("s/a", 1, "CRASH"),
+            record("s/a", 2, "PASS"),
+            record("s/b", 1, "FAIL"),
+            record("s/b", 2, "TIMEOUT"),
+        );
+        let results = parsed(&of_92);
+        assert_eq!(
+            told(&results),
+            ["s/a (stress): PASS", "s/b (stress): TIMEOUT"]
+        );
+        assert_eq!(
+            (results.flaky.len(), results.telling),
+            (1, Telling::Nothing)
+        );
+        let part = |arch: &str| {
+            format!(
+                r#"{{"arch": "{arch}", "mode": "release", "results": [{}], "duration_mean": null}}"#,
+                record("s/a", 1, "FAIL")
+            )
+        };
+        let results = parsed(&format!("[{}, {}]", part("x64"), part("ia32")));
+        assert_eq!(
+            told(&results),
+            [
+                "s/a (stress, ia32.release): FAIL",
+                "s/a (stress, x64.release): FAIL"
+            ]
+        );
+        assert_eq!(
+            told(&parsed(&format!("[{}]", part("x64")))),
+            ["s/a (stress): FAIL"]
+        );
+    }
+
+    #[test]
+    fn a_file_without_results_is_refused_with_the_place() {
+        for (text, said) in [
+            ("", "EOF while parsing a value at line 1 column 0"),
+            ("no json", "expected ident at line 1 column 2"),
+            (
+                "{\"tests\": []}",
+                "missing field `results` at line 1 column 13",
+            ),
+            (
+                "{\"results\": 7}",
+                "invalid type: integer `7`, expected a sequence at line 1 column 13",
+            ),
+            (
+                "{\"results\": [{\"name\": \"a\"}]}",
+                "missing field `result` at line 1 column 26",
+            ),
+            (
+                "{\"results\": [{\"result\": \"GOOD\"}]}",
+                "unknown outcome 'GOOD' at line 1 column 31",
+            ),
+            (
+                "{\"results\": [], \"verdicts\": {\"OK\": {}}}",
+                "unknown verdict 'OK' at line 1 column 33",
+            ),
+            ("[]", "the list of runs is empty"),
+            (
+                "[7]",
+                "invalid type: integer `7`, expected an object with results at line 1 column 2",
+            ),
+            (
+                "{\"results\": []} {}",
+                "trailing characters at line 1 column 17",
+            ),
+        ] {
+            assert_eq!(
+                Results::parse(text.as_bytes()).unwrap_err().to_string(),
+                said,
+                "{text}"
+            );
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn no_bytes_make_it_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+            let _ = Results::parse(&bytes);
+        }
+
+        #[test]
+        fn a_file_with_some_bytes_changed_is_read_or_refused(
+            changes in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 0..6)
+        ) {
+            let text = r#"[{"arch": "x64", "results": [{"name": "s/a", "variant": "v", "run": 2, "result": "FAIL",
+                           "expected": ["PASS"], "flaky": true}], "verdicts": {"PASS": {"v": {"s": ["a", "b"]}}}}]"#;
+            let mut bytes = text.as_bytes().to_owned();
+            for (at, byte) in changes {
+                let at = at.index(bytes.len());
+                bytes[at] = byte;
+            }
+            if let Ok(results) = Results::parse(&bytes) {
+                prop_assert!(results.flaky.iter().all(|test| results.tests.contains_key(test)));
+            }
+        }
+    }
+}

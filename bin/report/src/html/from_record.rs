@@ -1,0 +1,246 @@
+//! Makes the HTML report and the trace of a run from its log. The log may be anybody's, and is only shown.
+
+use std::collections::{BTreeMap, HashMap};
+use std::path::Path;
+
+use flotilla_messages::{Reporter, shell_words};
+
+use super::{AboutRun, HtmlReport, PageChange, PageChanges};
+use crate::conformance::Scorer;
+use crate::context::Context;
+use crate::diff::{ChangedTest, Difference, NamedTest, Results, Seen};
+use crate::format::{clause, time};
+use crate::record::{RecordError, RecordStore, RunReader, RunRef, RunState, os_string};
+use crate::timeline::{Timeline, trace};
+
+/// The number of earlier runs that are read to tell since when tests fail.
+const MAX_EARLIER_RUNS: usize = 10;
+
+/// Returns the HTML report of a run. It is compared with `against`, or else with an earlier run in `store`.
+///
+/// # Errors
+/// One of the two logs is damaged.
+pub fn page_of(
+    mut reader: RunReader,
+    against: Option<RunReader>,
+    store: Option<&RecordStore>,
+) -> Result<String, RecordError> {
+    let cases = reader.cases();
+    let labels = Box::new(move |test| cases.labels(test));
+    let scorer = Scorer::from_record(reader.info(), labels);
+    let mut report = HtmlReport::new(Context::from_record(&reader), timeline(&reader), scorer);
+    let results = Results::from_watched_run(&mut reader, &mut |event| report.event(event))?;
+    warn_if_unfinished(&reader);
+    let changes = match against {
+        Some(earlier) => Some(changes(earlier, &results)?),
+        None => store
+            .and_then(|store| predecessor(store, &reader))
+            .and_then(|earlier| {
+                changes(earlier, &results)
+                    .inspect_err(|error| notice!("runner: warning: {error}"))
+                    .ok()
+            }),
+    };
+    let about = AboutRun {
+        title: run_title(&reader),
+        project: project(&reader),
+        since: store
+            .map(|store| failing_since(store, &reader, &results))
+            .unwrap_or_default(),
+        facts: facts(&reader),
+        state: reader.state(),
+        changes,
+    };
+    // A log that was played has an end, if only one that says that it has none.
+    Ok(report.file(&*reader.cases(), about).unwrap_or_default())
+}
+
+/// Returns the timeline of a run for Perfetto.
+///
+/// # Errors
+/// The log is damaged.
+pub fn trace_of(mut reader: RunReader) -> Result<String, RecordError> {
+    let mut timeline = timeline(&reader);
+    reader.play(&mut |event| timeline.event(event))?;
+    warn_if_unfinished(&reader);
+    Ok(trace(&timeline.tracks()))
+}
+
+/// Returns the name of a run with its start: `run 12 of 2026-12-25 10:36:02 UTC`.
+pub fn run_title(run: &RunReader) -> String {
+    format!("{} of {} UTC", run.name(), time(run.started()))
+}
+
+fn timeline(reader: &RunReader) -> Timeline {
+    let info = reader.info();
+    match info.merged {
+        0 | 1 => Timeline::new(info.machine.clone(), Some(info.jobs)),
+        parts => Timeline::new(format!("the runners of {parts} shards"), None),
+    }
+}
+
+fn warn_if_unfinished(reader: &RunReader) {
+    let what = match reader.state() {
+        RunState::Finished => return,
+        RunState::Running => "is still running",
+        RunState::Cut => "was killed, or its log is truncated",
+    };
+    notice!(
+        "runner: warning: {} {what}: showing what was recorded",
+        reader.name()
+    );
+}
+
+fn facts(reader: &RunReader) -> Vec<(&'static str, String)> {
+    let info = reader.info();
+    let command = shell_words::words(info.argv.iter().map(|word| os_string(word)));
+    let merged =
+        (info.merged > 1).then(|| ("Merged", format!("{} shards; the first one:", info.merged)));
+    let own = [
+        ("Command", String::from_utf8_lossy(&command).into_owned()),
+        ("Tree", info.root.clone()),
+        ("Commit", info.commit.clone().unwrap_or_default()),
+        ("Machine", info.machine.clone()),
+        ("Runner", info.version.clone()),
+    ];
+    merged.into_iter().chain(own).collect()
+}
+
+/// Returns the name of the tree's directory, and its commit if that is known.
+fn project(reader: &RunReader) -> String {
+    let name = Path::new(&reader.info().root)
+        .file_name()
+        .unwrap_or_default();
+    format!("{}{}", name.display(), at_commit(reader))
+}
+
+/// Formats ` at 1a2b3c4d5e`.
+fn at_commit(reader: &RunReader) -> String {
+    let commit = reader.info().commit.as_ref();
+    clause(" at ", commit.map(|commit| format!("{commit:.10}")), "")
+}
+
+/// Returns the runs of the same configuration that have ended before this one, the latest first.
+fn earlier_runs<'a>(
+    store: &'a RecordStore,
+    reader: &'a RunReader,
+) -> impl Iterator<Item = RunReader> + 'a {
+    let numbers = store
+        .numbers()
+        .inspect_err(|error| log::debug!("no earlier runs are known: {error}"));
+    let mut numbers = numbers.unwrap_or_default();
+    numbers.retain(|number| Some(*number) < reader.number() && store.brief(*number).is_some());
+    let info = reader.info();
+    numbers
+        .into_iter()
+        .rev()
+        .flat_map(|number| store.open(&RunRef::Number(number)))
+        .filter(|other| {
+            other.info().configuration == info.configuration && other.info().merged == info.merged
+        })
+}
+
+/// Finds the run to compare with. The same command line comes first: runs in between often are of a few tests only.
+fn predecessor(store: &RecordStore, reader: &RunReader) -> Option<RunReader> {
+    if reader.state() != RunState::Finished {
+        return None;
+    }
+    earlier_runs(store, reader)
+        .max_by_key(|other| (other.info().argv == reader.info().argv, other.number()))
+}
+
+/// Returns for each failed test that earlier runs know since when it fails, by its path and variation.
+fn failing_since(
+    store: &RecordStore,
+    reader: &RunReader,
+    results: &Results,
+) -> HashMap<(String, String), String> {
+    let has_failed = |test: &&NamedTest| matches!(results.seen(test), Seen::Verdict(it) if it.is_failure() && !it.as_expected);
+    let label = |run: &RunReader| format!("{}{}", run_title(run), at_commit(run));
+    // Each test is followed back until it passes. Until then, this has the first run in which it failed.
+    let mut open: BTreeMap<&NamedTest, Option<String>> = results
+        .ran()
+        .filter(has_failed)
+        .map(|test| (test, None))
+        .collect();
+    let mut since = HashMap::new();
+    for mut earlier in earlier_runs(store, reader).take(MAX_EARLIER_RUNS) {
+        if open.is_empty() {
+            break;
+        }
+        let then = match Results::from_run(&mut earlier) {
+            Ok(then) => then,
+            Err(error) => {
+                log::debug!("an earlier run is left out: {error}");
+                continue;
+            }
+        };
+        let run = label(&earlier);
+        open.retain(|test, first| {
+            let Seen::Verdict(verdict) = then.seen(test) else {
+                return true;
+            };
+            let text = match first {
+                _ if verdict.is_failure() => {
+                    format!("Fails at least since {}.", first.insert(run.clone()))
+                }
+                Some(first) => format!("Fails since {first}. Last passed in {run}."),
+                None => format!("Fails for the first time. Last passed in {run}."),
+            };
+            since.insert((test.name.clone(), test.variant.clone()), text);
+            verdict.is_failure()
+        });
+    }
+    since
+}
+
+fn changes(mut earlier: RunReader, results: &Results) -> Result<PageChanges, RecordError> {
+    let before = Results::from_run(&mut earlier)?;
+    let mut difference = Difference::between(&before, results);
+    if difference.is_partial {
+        // A test that only one of the runs has selected or reached has not changed.
+        difference
+            .newly_failing
+            .retain(|one| before.seen(&one.test) != Seen::NotRun);
+        difference
+            .new_tests
+            .retain(|test| before.seen(test) != Seen::NotRun);
+        difference.not_run_any_more.clear();
+    }
+    difference.still_failing.retain(|one| one.before != one.now);
+    let change = |test: NamedTest, before| PageChange {
+        path: test.name,
+        variation: test.variant,
+        before,
+    };
+    let changed = |tests: Vec<ChangedTest>| {
+        tests
+            .into_iter()
+            .map(|one| change(one.test, one.before))
+            .collect()
+    };
+    let named = |tests: Vec<NamedTest>| {
+        tests
+            .into_iter()
+            .map(|test| change(test, String::new()))
+            .collect()
+    };
+    let lists = vec![
+        ("newly failing", changed(difference.newly_failing)),
+        ("newly passing", changed(difference.newly_passing)),
+        (
+            "no longer expected",
+            changed(difference.not_expected_any_more),
+        ),
+        ("now expected", changed(difference.expected_now)),
+        ("failing differently", changed(difference.still_failing)),
+        ("now skipped", changed(difference.skipped_now)),
+        ("no longer run", named(difference.not_run_any_more)),
+        ("new", named(difference.new_tests)),
+    ];
+    Ok(PageChanges {
+        against: run_title(&earlier),
+        lists,
+        notes: difference.notes,
+    })
+}

@@ -1,0 +1,385 @@
+//! The history file of a run, and the configuration under which results are kept in it.
+
+use std::collections::HashSet;
+use std::hash::Hasher;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use flotilla_history::{
+    DatabaseError, EngineFiles, HistoryReader, HistoryWriter, KnownResults, UnrunTest,
+};
+use flotilla_messages::hash::Fnv;
+use flotilla_messages::{Cases, Reporter, RunEnd};
+use flotilla_os::files::BUILD_HISTORY_DIR;
+use flotilla_os::{PathExt, ReadRoot};
+use flotilla_report::record::RecordStore;
+use flotilla_store::engine::with_files_beside;
+use flotilla_suites::{Description, Products, Repeats};
+
+use crate::request::{IdParts, LastRun, Request};
+use crate::tree::engines::program_file;
+
+/// How long a run waits at its end for its results to be written.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a run that ended early goes on to find the tests that it has not run.
+const LISTING_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The history of a run.
+pub struct History {
+    writer: HistoryWriter,
+    repeats: Repeats,
+    store: RecordStore,
+}
+
+impl History {
+    /// Starts to read the history. `None` if there is no place for one, or no thread can be started.
+    pub fn open(products: &Products, root: &ReadRoot, request: &Request) -> Option<Self> {
+        let descriptions = products.descriptions();
+        let configuration = configuration(&descriptions, request);
+        let Some(path) = place(&descriptions, root, request) else {
+            log::info!("no history is kept: found neither a build nor a cache directory");
+            return None;
+        };
+        // Not its configuration: flags may have secrets.
+        log::info!("the history is {}", path.display());
+        let programs = products.programs();
+        let engine = engine_files(
+            programs
+                .iter()
+                .map(|program| program_file(program, request)),
+        );
+        let store = RecordStore::beside(&path);
+        match HistoryWriter::start(path, configuration, root.to_path_buf(), engine) {
+            Ok(writer) => Some(Self {
+                writer,
+                repeats: products.repeats(),
+                store,
+            }),
+            Err(error) => {
+                notice!("runner: no history is kept: cannot start a thread: {error}");
+                None
+            }
+        }
+    }
+
+    /// The records beside the history.
+    pub fn store(&self) -> RecordStore {
+        self.store.clone()
+    }
+
+    /// The tests' durations and last results in earlier runs.
+    pub fn known(&self) -> KnownResults {
+        self.writer.known()
+    }
+
+    /// The reporter that records the tests' results and, with `keeps_unrun`, the tests that the run ends too early for.
+    pub fn recorder(
+        &self,
+        tree: &Arc<Products>,
+        cases: &Arc<dyn Cases>,
+        keeps_unrun: bool,
+        rewrites_expected: bool,
+    ) -> Box<dyn Reporter> {
+        let repeats = self.repeats;
+        let recorder = self
+            .writer
+            .recorder(move |name| repeats.shared_name(name))
+            .rewriting_expected(rewrites_expected);
+        // Of tests that run several times, each has probably run.
+        if !keeps_unrun || repeats.is_several() {
+            return Box::new(recorder);
+        }
+        let tree = Arc::clone(tree);
+        let cases = Arc::clone(cases);
+        Box::new(recorder.with_unrun(move |end| {
+            let tree = Arc::clone(&tree);
+            let cases = Arc::clone(&cases);
+            let end = end.clone();
+            end.summary
+                .is_partial()
+                .then(|| Box::new(move || unrun(&tree, &*cases, &end)) as _)
+        }))
+    }
+
+    /// Waits until the results are written, and prints the writer's messages. Returns false if there are any.
+    pub fn close(self) -> bool {
+        let notices = self.writer.end(CLOSE_TIMEOUT);
+        for notice in &notices {
+            notice!("runner: {notice}");
+        }
+        notices.is_empty()
+    }
+}
+
+/// Lists the tests that a run ended too early for, including those that it had not found yet.
+fn unrun(tree: &Products, cases: &dyn Cases, end: &RunEnd) -> Vec<UnrunTest> {
+    let start = Instant::now();
+    let listed =
+        end.not_run.len() + usize::try_from(end.summary.counts.finished()).unwrap_or(usize::MAX);
+    let further = (!end.summary.listing_complete).then(|| cases.entries().skip(listed));
+    let further = further
+        .into_iter()
+        .flatten()
+        .take_while(|_| start.elapsed() < LISTING_TIMEOUT);
+    let ids = end
+        .not_run
+        .iter()
+        .copied()
+        .chain(further.map(|entry| entry.id));
+    let test = |id| {
+        Some(UnrunTest {
+            id: tree.stable_id(id)?,
+            variation: cases.name(id).variation(),
+        })
+    };
+    ids.filter_map(test).collect()
+}
+
+/// The tests that failed, were flaky or did not run the last time in this configuration, according to this file. `None`
+/// if no test was ever listed in it.
+///
+/// # Errors
+/// [`DatabaseError`].
+pub fn last_run(path: &Path, configuration: &str) -> Result<Option<LastRun>, DatabaseError> {
+    let Some(reader) = HistoryReader::open(path)? else {
+        return Ok(None);
+    };
+    let mut any = false;
+    let failed = reader.tests(configuration, |test| {
+        any = true;
+        test.record.failed_last()
+    })?;
+    let failed: Vec<String> = failed.into_iter().map(|kept| kept.id).collect();
+    let mut unrun = reader.unrun(configuration)?;
+    let known: HashSet<&String> = failed.iter().collect();
+    unrun.retain(|id| !known.contains(id));
+    Ok((any || !unrun.is_empty()).then_some(LastRun {
+        failed,
+        unrun,
+        ..LastRun::default()
+    }))
+}
+
+/// The full names of the tests that are flaky in this configuration; none if there is no history yet.
+///
+/// # Errors
+/// [`DatabaseError`].
+pub fn flaky_names(path: &Path, configuration: &str) -> Result<Vec<String>, DatabaseError> {
+    let Some(reader) = HistoryReader::open(path)? else {
+        return Ok(Vec::new());
+    };
+    let tests = reader.tests(configuration, |test| test.record.is_flaky())?;
+    Ok(tests
+        .iter()
+        .map(|test| IdParts::new(&test.id).path.to_owned())
+        .collect())
+}
+
+/// The configurations that have a history in this file.
+///
+/// # Errors
+/// [`DatabaseError`].
+pub fn configurations(path: &Path) -> Result<Vec<String>, DatabaseError> {
+    HistoryReader::open(path)?.map_or(Ok(Vec::new()), |reader| reader.configurations())
+}
+
+/// Where the history lies: in the build's directory, because results of one build do not hold for another. With several
+/// builds, it lies beside them. A tree without a build is not written to; its history is in the user's cache directory.
+pub fn place(descriptions: &[Description], root: &ReadRoot, request: &Request) -> Option<PathBuf> {
+    let build = match descriptions {
+        [one] => one.build_dir.as_deref(),
+        several => several
+            .first()
+            .and_then(|first| first.build_dir.as_deref())
+            .and_then(Path::parent),
+    };
+    match build {
+        Some(build) => {
+            // A command that lists tests may have replaced the build by a link since it was found.
+            let real = build.real_path().unwrap_or_else(|_| build.to_owned());
+            root.check(&real)
+                .is_ok()
+                .then(|| real.join(BUILD_HISTORY_DIR).join("history.sqlite"))
+        }
+        None => {
+            let name = root.file_name().unwrap_or_default().to_string_lossy();
+            let mut key = Fnv::default();
+            key.write(root.as_os_str().as_encoded_bytes());
+            let key = key.finish();
+            let cache = request.environment.cache_directory.as_ref()?;
+            Some(cache.join(format!("history/{name}-{key:016x}.sqlite")))
+        }
+    }
+}
+
+/// The files of the engines: the programs, and the libraries and snapshots beside them; none if a program cannot be
+/// found. They tell whether another engine may be the cause of a changed outcome.
+fn engine_files(programs: impl IntoIterator<Item = Option<PathBuf>>) -> EngineFiles {
+    let mut files = Vec::new();
+    for program in programs {
+        let Some(program) = program else {
+            return EngineFiles::default();
+        };
+        files.extend(with_files_beside(&program));
+    }
+    files.sort();
+    files.dedup();
+    EngineFiles(files)
+}
+
+/// The name of a configuration: architecture and mode where they mean something, engine, and everything else that changes
+/// how a test runs. Variants are part of a test's identity instead. The engine is the one that runs scripts, whichever
+/// suites are selected. Only its name counts, not its path, so that a tree keeps its history when it is moved.
+pub fn configuration(descriptions: &[Description], request: &Request) -> String {
+    let builds: Vec<String> = descriptions.iter().map(build_name).collect();
+    let mut text = builds.join("; ");
+    let secrets = request.secrets();
+    for word in request.invocation.configuration() {
+        text.push(' ');
+        text.push_str(&secrets.redact(&word));
+    }
+    text
+}
+
+/// Formats `x64.release with d8 asan`.
+fn build_name(description: &Description) -> String {
+    let engine = description
+        .main_engine
+        .rsplit('/')
+        .next()
+        .unwrap_or_default();
+    let mut name = if description.has_product {
+        format!("{} with {engine}", description.product())
+    } else {
+        engine.to_owned()
+    };
+    for word in &description.detected {
+        name.push(' ');
+        name.push_str(word);
+    }
+    name
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::request::{Environment, Invocation};
+
+    fn description(engine: &str) -> Description {
+        Description {
+            build_dir: None,
+            arch: "x64".into(),
+            mode: "release".into(),
+            has_product: true,
+            detected: vec!["asan".into()],
+            has_only_custom_suites: false,
+            variants: vec!["default".into()],
+            engine: engine.into(),
+            main_engine: engine.into(),
+            suites: Vec::new(),
+            dialect: String::new(),
+            assumed: false,
+        }
+    }
+
+    #[test]
+    fn configurations_differ_by_what_changes_tests() {
+        let plain = Request::default();
+        let one = configuration(&[description("out/x64/d8")], &plain);
+        assert_eq!(one, "x64.release with d8 asan");
+        assert_eq!(one, configuration(&[description("out.gn/d8")], &plain));
+        let other_tree = Description {
+            has_product: false,
+            ..description("/usr/bin/node")
+        };
+        assert_eq!(configuration(&[other_tree], &plain), "node asan");
+        let more = Description {
+            engine: "out/x64/d8, out/x64/cctest".into(),
+            ..description("out/x64/d8")
+        };
+        assert_eq!(
+            one,
+            configuration(&[more], &plain),
+            "whichever suites were asked for"
+        );
+        let stressed = Request {
+            invocation: Invocation {
+                gc_stress: true,
+                extra_flags: vec!["--jitless".into()],
+                ..Invocation::default()
+            },
+            ..Request::default()
+        };
+        assert_eq!(
+            configuration(&[description("qjs")], &stressed),
+            "x64.release with qjs asan --gc-stress --jitless"
+        );
+    }
+
+    #[test]
+    fn an_engine_has_its_programs_and_what_they_load_from_beside_them() {
+        let root = tempfile::tempdir().unwrap();
+        for name in [
+            "d8",
+            "results.json",
+            "libv8.so.TOC",
+            "snapshot_blob.bin",
+            "libv8.so",
+            "icudtl.dat",
+        ] {
+            std::fs::write(root.path().join(name), "").unwrap();
+        }
+        let d8 = Some(root.path().join("d8"));
+        let EngineFiles(files) = engine_files([d8.clone()]);
+        let names: Vec<&str> = files
+            .iter()
+            .map(|file| file.file_name().unwrap().to_str().unwrap())
+            .collect();
+        assert_eq!(names, ["d8", "icudtl.dat", "libv8.so", "snapshot_blob.bin"]);
+        assert_eq!(
+            engine_files([d8, None]).0.len(),
+            0,
+            "one of them is not known"
+        );
+    }
+
+    #[test]
+    fn the_place_is_the_builds_or_one_of_the_users() {
+        let request = Request {
+            environment: Environment {
+                cache_directory: Some("/home/me/.cache/flotilla".into()),
+                ..Environment::default()
+            },
+            ..Request::default()
+        };
+        let place =
+            |descriptions: &[Description], root: &ReadRoot| place(descriptions, root, &request);
+        let root = &ReadRoot::from("/home/me/test262");
+        let built = |dir: &str| Description {
+            build_dir: Some(dir.into()),
+            ..description("d8")
+        };
+        let build = place(&[built("/v8/out/build")], root).unwrap();
+        assert_eq!(build, Path::new("/v8/out/build/.flotilla/history.sqlite"));
+        let both = place(
+            &[built("/v8/out/x64.release"), built("/v8/out/x64.debug")],
+            root,
+        )
+        .unwrap();
+        assert_eq!(both, Path::new("/v8/out/.flotilla/history.sqlite"));
+        let own = place(&[description("d8")], root).unwrap();
+        assert!(
+            own.file_name()
+                .unwrap()
+                .to_str()
+                .unwrap()
+                .starts_with("test262-"),
+            "{own:?}"
+        );
+        assert_ne!(
+            own,
+            place(&[description("d8")], &"/home/you/test262".into()).unwrap()
+        );
+    }
+}

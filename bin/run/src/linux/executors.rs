@@ -1,0 +1,266 @@
+//! Turns the settings `[launch]` and `[remote]` into the executors of a run.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use flotilla_cluster::launch::{LaunchOptions, SlurmOptions, SshOptions, WorkerStart};
+use flotilla_cluster::proxy::{Gateway, Reach, Target};
+
+use crate::request::{LaunchTable, NetworkUse, RemoteTable, RemoteUrl, Request, expanded};
+
+/// Why the settings of ssh, Slurm or Remote Execution cannot be followed.
+#[derive(Debug, thiserror::Error)]
+pub enum ExecutorsError {
+    /// An argument of `sbatch` would keep it from naming its job.
+    #[error("--slurm-args cannot have {0}: runner needs the id of the job at once")]
+    SilentSbatch(String),
+    /// There is no directory for the files that the jobs of Slurm read.
+    #[error("--slurm needs a directory that the nodes share: set launch.slurm.directory")]
+    NoSharedDirectory,
+    /// The directory with builds for other platforms is none.
+    #[error("launch.worker-binaries: {} is not a directory", .0.display())]
+    NoBinaries(PathBuf),
+    /// A key is named without its certificate.
+    #[cfg(feature = "remote")]
+    #[error("remote.key needs remote.certificate")]
+    NoCertificate,
+    /// Files for TLS are named for an address without it.
+    #[cfg(feature = "remote")]
+    #[error("remote.ca and remote.certificate need an address that begins with grpcs://")]
+    NoTls,
+    /// This program lacks the feature `remote`.
+    #[cfg(not(feature = "remote"))]
+    #[error(
+        "this runner was built without --remote: build it with the feature `remote`, which is a default"
+    )]
+    NotBuilt,
+}
+
+/// The executors that a run starts or calls itself.
+#[derive(Default)]
+pub(super) struct Executors {
+    /// All of them, with different names.
+    pub(super) targets: Vec<Target>,
+    /// How the workers are started.
+    pub(super) launch: LaunchOptions,
+    /// The gateway of `--remote`.
+    pub(super) gateway: Option<Arc<dyn Gateway>>,
+}
+
+/// Arguments with which `sbatch` does not print the id of its job at once, so that the job could not be cancelled.
+const SILENCING: [&str; 7] = ["-Q", "--qu", "--qui", "--quie", "--quiet", "-W", "--wait"];
+
+fn resolved(path: &Path, root: &Path) -> PathBuf {
+    root.join(expanded(path).unwrap_or_else(|| path.into()))
+}
+
+/// Returns the files that may have credentials and be among the inputs of a tree.
+pub(super) fn credentials(remote: &RemoteTable, root: &Path) -> Vec<PathBuf> {
+    let keys = [&remote.key, &remote.certificate].into_iter().flatten();
+    keys.map(|path| resolved(path, root))
+        .chain([root.join("runner.toml")])
+        .collect()
+}
+
+impl Executors {
+    /// Starts nothing. Relative paths begin at the root, and `program` is this program.
+    ///
+    /// # Errors
+    /// What is wrong with the settings.
+    pub(super) fn new(request: &Request, program: &Path) -> Result<Self, ExecutorsError> {
+        let machines = &request.machines;
+        let root = &request.subject.root;
+        let cache = request.environment.cache_directory.as_deref();
+        if machines.network == NetworkUse::Off {
+            return Ok(Self::default());
+        }
+        let remote = machines.remote.clone();
+        let LaunchTable {
+            commands,
+            worker_binaries,
+            ssh,
+            slurm,
+        } = machines.launch.clone();
+        let path = |path: &Path| resolved(path, root);
+        let mut all = Self::default();
+        for host in ssh.hosts {
+            all.add(
+                host.text.split('*').next().unwrap_or_default(),
+                Reach::Worker(WorkerStart::Ssh(host.value)),
+            );
+        }
+        for (number, command) in (1..).zip(commands) {
+            let start = match command.strip_prefix("unix:") {
+                Some(socket) => WorkerStart::Socket(socket.into()),
+                None => WorkerStart::Command(command),
+            };
+            all.add(&format!("launch-{number}"), Reach::Worker(start));
+        }
+        let pilots = u32::from(slurm.pilots);
+        for number in 1..=pilots {
+            all.add(
+                &format!("slurm-{number}"),
+                Reach::Worker(WorkerStart::Pilot(number)),
+            );
+        }
+        if pilots > 0 {
+            if let Some(word) = slurm
+                .args
+                .iter()
+                .find(|word| SILENCING.contains(&word.as_str()))
+            {
+                return Err(ExecutorsError::SilentSbatch(word.clone()));
+            }
+            let directory = slurm
+                .directory
+                .as_deref()
+                .map(path)
+                .or(cache.map(Path::to_path_buf));
+            all.launch.slurm = Some(SlurmOptions {
+                pilots,
+                args: slurm.args,
+                listen: slurm.listen.map(|address| address.value),
+                connect: slurm.connect,
+                directory: directory.ok_or(ExecutorsError::NoSharedDirectory)?,
+                store: slurm.store,
+            });
+        }
+        all.launch.program = program.into();
+        all.launch.ssh = SshOptions {
+            program: ssh.program,
+            args: ssh.args,
+            store: ssh.store,
+        };
+        all.launch.binaries = worker_binaries
+            .as_deref()
+            .map(path)
+            .or_else(|| installed_workers(program));
+        if let Some(url) = remote.url.clone() {
+            all.add(&url.value.authority, Reach::Gateway);
+            all.gateway = Some(gateway(url.value, remote, &path, &all.launch, cache)?);
+        }
+        if let Some(dir) = all
+            .launch
+            .binaries
+            .as_ref()
+            .filter(|dir| !all.targets.is_empty() && !dir.is_dir())
+        {
+            return Err(ExecutorsError::NoBinaries(dir.clone()));
+        }
+        Ok(all)
+    }
+
+    fn add(&mut self, name: &str, reach: Reach) {
+        let mut names = [name.to_owned()]
+            .into_iter()
+            .chain((2..).map(|number| format!("{name} ({number})")));
+        let name = names
+            .find(|name| self.targets.iter().all(|other| other.name != *name))
+            .unwrap_or_default();
+        self.targets.push(Target {
+            name,
+            reach,
+            key: None,
+        });
+    }
+}
+
+#[cfg(feature = "remote")]
+fn gateway(
+    url: RemoteUrl,
+    remote: RemoteTable,
+    path: &dyn Fn(&Path) -> PathBuf,
+    launch: &LaunchOptions,
+    cache: Option<&Path>,
+) -> Result<Arc<dyn Gateway>, ExecutorsError> {
+    use std::num::NonZeroU16;
+
+    use flotilla_remote::{CacheUse, RemoteGateway, RemoteSettings};
+
+    use crate::request::CacheMode;
+
+    const DEFAULT_JOBS: NonZeroU16 = NonZeroU16::MIN.saturating_add(31);
+    let [ca, certificate, key] =
+        [remote.ca, remote.certificate, remote.key].map(|file| file.as_deref().map(path));
+    if key.is_some() && certificate.is_none() {
+        return Err(ExecutorsError::NoCertificate);
+    }
+    if !url.tls && (ca.is_some() || certificate.is_some()) {
+        return Err(ExecutorsError::NoTls);
+    }
+    if !url.tls && !remote.headers.is_empty() && !is_loopback(&url.authority) {
+        notice!(
+            "runner: warning: remote.headers go to {} unencrypted: use grpcs://",
+            url.authority
+        );
+    }
+    Ok(Arc::new(RemoteGateway::new(RemoteSettings {
+        authority: url.authority,
+        tls: url.tls,
+        instance: url.instance,
+        headers: remote.headers,
+        ca,
+        identity: certificate.map(|certificate| (certificate.clone(), key.unwrap_or(certificate))),
+        platform: remote.platform,
+        priority: remote.priority,
+        jobs: remote.jobs.unwrap_or(DEFAULT_JOBS),
+        cache: match remote.cache {
+            None | Some(CacheMode::Off) => CacheUse::Off,
+            Some(CacheMode::Read) => CacheUse::Read,
+            Some(CacheMode::On) => CacheUse::On,
+        },
+        digests: cache.map(|dir| dir.join("remote")),
+        builtin: crate::helper_commands::shell_command(&launch.program),
+        binaries: launch.binaries.clone(),
+    })))
+}
+
+/// Whether `HOST[:PORT]` certainly is this machine.
+#[cfg(feature = "remote")]
+fn is_loopback(authority: &str) -> bool {
+    let host = match authority.strip_prefix('[') {
+        Some(ipv6) => ipv6.split(']').next(),
+        None => authority.split(':').next(),
+    };
+    host.is_some_and(|host| {
+        host == "localhost"
+            || host
+                .parse()
+                .is_ok_and(|ip: std::net::IpAddr| ip.is_loopback())
+    })
+}
+
+#[cfg(not(feature = "remote"))]
+fn gateway(
+    _: RemoteUrl,
+    _: RemoteTable,
+    _: &dyn Fn(&Path) -> PathBuf,
+    _: &LaunchOptions,
+    _: Option<&Path>,
+) -> Result<Arc<dyn Gateway>, ExecutorsError> {
+    Err(ExecutorsError::NotBuilt)
+}
+
+/// Returns the directory in which an installation has static workers, if there is one: `PREFIX/lib/flotilla`, where this
+/// program is in `PREFIX/bin`.
+fn installed_workers(program: &Path) -> Option<PathBuf> {
+    let bin = program.parent().filter(|dir| dir.ends_with("bin"))?;
+    Some(bin.with_file_name("lib").join("flotilla")).filter(|dir| dir.is_dir())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn workers_are_found_only_beside_the_bin_of_an_installation() {
+        let prefix = tempfile::tempdir().unwrap();
+        let found = |program: &str| installed_workers(&prefix.path().join(program));
+        assert_eq!(found("bin/runner"), None);
+        let workers = prefix.path().join("lib/flotilla");
+        std::fs::create_dir_all(&workers).unwrap();
+        assert_eq!(found("bin/runner"), Some(workers));
+        // Anybody may have made /tmp/lib/flotilla beside /tmp/build/runner.
+        assert_eq!(found("build/runner"), None);
+    }
+}

@@ -1,0 +1,750 @@
+//! Finds the peers that can run tests of this run, or the reason why none can.
+
+use std::cmp::Reverse;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use flotilla_cluster::daemon_client::{
+    AskError, Client, ConnectError, DaemonSession, ProgressReporter,
+};
+use flotilla_cluster::peers::PeersOptions;
+use flotilla_cluster::proxy::{PeerNames, Reach, Target};
+use flotilla_execution::pool::Permits;
+use flotilla_messages::packet::{Elsewhere, Engine, Native};
+use flotilla_messages::port::local::{LinkView, PeerView, Question};
+use flotilla_messages::port::work::WORK_PORT;
+use flotilla_messages::{Fingerprint, PeerNews, PeerPart, Reporter};
+use flotilla_net::Endpoint;
+use flotilla_net::host::{self, HostError};
+use flotilla_net::link::Timing;
+use flotilla_net::trust::identity::{Home, HomeError, Identity};
+use flotilla_net::trust::{Ledger, Policy};
+use flotilla_os::machine::allow_open_files;
+use flotilla_os::{ReadRoot, unix_seconds};
+use flotilla_report::ReportFiles;
+use flotilla_scheduler::peers::PeerSource;
+use flotilla_scheduler::{ASSUMED_SLOTS, INFRA_RETRIES};
+use flotilla_store::engine::{SurveyError, survey};
+use flotilla_store::inputs::{Placed, Selection};
+use flotilla_suites::{Bound, Inputs, Outside, Products, RESERVED};
+use tokio::task::JoinHandle;
+
+use super::executors::{Executors, ExecutorsError, credentials};
+use super::grants::{GrantError, announce, grants};
+use crate::request::{CacheMode, Machines, NetworkUse, Request};
+use crate::slots::descriptors_for;
+use crate::tree::environment;
+use crate::tree::root::TreeRoot;
+
+/// How long the daemon may take to answer; tests then start without it.
+const DAEMON_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long the daemon may take if the user has asked for its peers: a busy machine needs them most.
+const NEEDED_DAEMON_TIMEOUT: Duration = Duration::from_secs(5);
+/// The default of `peer-timeout`, in seconds.
+const DEFAULT_PEER_TIMEOUT: u32 = 120;
+/// The default of `--infra-wait`, in seconds.
+const DEFAULT_INFRA_WAIT: u32 = 60;
+/// The most strangers that a run records. Anybody on the network can make up thousands.
+const MAX_STRANGERS: usize = 32;
+
+/// The other machines that a run can use.
+#[derive(Default)]
+pub struct Network {
+    /// The peers, if any may be used.
+    pub(super) peers: Option<PeersOptions>,
+    /// Why none may be used.
+    pub why_not: Option<NoPeers>,
+    /// Why only workers and the gateway are used, and no peers with daemons.
+    pub(super) why_no_daemons: Option<NoPeers>,
+    /// Machines that the daemon knows but the run cannot use, with the reasons.
+    pub unusable: Vec<PeerNews>,
+    /// The executors that the run starts or calls itself.
+    executors: Executors,
+    /// The session with the local daemon, which holds this run's claim on slots and reports changes of peers.
+    daemon: Option<(DaemonSession, JoinHandle<()>)>,
+}
+
+/// Why a run uses no peers. The text reads well after "all tests run on this machine: ".
+#[derive(Debug, thiserror::Error)]
+#[error("{reason}")]
+pub struct NoPeers {
+    #[source]
+    reason: Box<PeersError>,
+    /// True if the user does not count on peers. Then only `runner why` shows the reason.
+    pub is_expected: bool,
+}
+
+impl NoPeers {
+    fn new(reason: PeersError, is_expected: bool) -> Self {
+        Self {
+            reason: Box::new(reason),
+            is_expected,
+        }
+    }
+}
+
+impl From<PeersError> for NoPeers {
+    fn from(reason: PeersError) -> Self {
+        Self::new(reason, false)
+    }
+}
+
+/// What keeps a run from using peers.
+#[derive(Debug, thiserror::Error)]
+enum PeersError {
+    #[error("--no-network is set")]
+    Off,
+    #[error("on this system, peers are used only with --network")]
+    OffByDefault,
+    #[error("expected files are updated from the output on this machine")]
+    WritesExpected,
+    #[error("no home directory found")]
+    NoHome,
+    #[error("no identity in {}: create one with `peerd start`", .0.display())]
+    NoIdentity(PathBuf),
+    #[error(transparent)]
+    Home(#[from] HomeError),
+    #[error(transparent)]
+    Connect(#[from] ConnectError),
+    #[error("{source} (this home is {})", home.display())]
+    OtherIdentity {
+        home: PathBuf,
+        source: Box<ConnectError>,
+    },
+    #[error("the peerd at {0} did not answer within {millis} ms", millis = .1.as_millis())]
+    Silent(Endpoint, Duration),
+    #[error(transparent)]
+    Ask(#[from] AskError),
+    /// The daemon knows no usable peer. The text is empty, or has a colon and what is wrong with each.
+    #[error("no usable peers{0}")]
+    NoneUsable(String),
+    #[error("cannot look up {name} (--peer): {source}")]
+    Lookup { name: String, source: HostError },
+    #[error(transparent)]
+    Bound(#[from] Bound),
+    #[error("cannot {0}")]
+    Survey(#[from] SurveyError),
+    #[error("LD_LIBRARY_PATH is set, and the libraries that {} loads are unknown: it is a script", .0.display())]
+    Script(PathBuf),
+    #[error(transparent)]
+    Grant(#[from] GrantError),
+    #[error("cannot open the tree: {0}")]
+    Tree(#[source] std::io::Error),
+}
+
+/// The parts of a run that the search for peers needs.
+pub struct NetworkNeeds<'a> {
+    /// What is to be run.
+    pub request: &'a Request,
+    /// The builds under test, with their tests.
+    pub tree: &'a Products,
+    /// The tree's root.
+    pub root: &'a TreeRoot,
+    /// The number of tests that run at a time on this machine.
+    pub slots: usize,
+    /// The path of this program.
+    pub program: &'a Path,
+}
+
+impl Network {
+    /// Prepares for the executors that the settings name. Nothing is started or asked yet.
+    ///
+    /// # Errors
+    /// The settings cannot be followed.
+    pub fn new(needs: &NetworkNeeds<'_>) -> Result<Self, ExecutorsError> {
+        let executors = Executors::new(needs.request, needs.program)?;
+        Ok(Self {
+            executors,
+            ..Self::default()
+        })
+    }
+
+    /// Whether results may come from an action cache.
+    pub fn uses_cache(&self, machines: &Machines) -> bool {
+        let cache = machines.remote.cache;
+        self.executors.gateway.is_some() && cache.is_some_and(|cache| cache != CacheMode::Off)
+    }
+
+    /// Looks for the peers of a run, and says why there are none if the user counts on them.
+    ///
+    /// # Errors
+    /// No test could run anywhere.
+    pub async fn join(&mut self, needs: &NetworkNeeds<'_>) -> Result<(), NoPeers> {
+        self.find(needs).await;
+        if let Some(why) = &self.why_no_daemons
+            && !why.is_expected
+        {
+            notice!("runner: peers are not used: {why}");
+        }
+        if let Some(why) = self
+            .why_not
+            .take_if(|why| !why.is_expected && needs.slots == 0)
+        {
+            return Err(why);
+        }
+        match &self.why_not {
+            Some(why) if why.is_expected => log::debug!("no peers are used: {why}"),
+            Some(why) => notice!("runner: all tests run on this machine: {why}"),
+            None => {}
+        }
+        Ok(())
+    }
+
+    /// Looks for peers, and claims slots from the local daemon.
+    pub(super) async fn find(&mut self, needs: &NetworkNeeds<'_>) {
+        match self.find_peers(needs).await {
+            Ok(_) if needs.request.outputs.updates_expected => {
+                self.why_not = Some(PeersError::WritesExpected.into());
+            }
+            Ok(peers) => self.peers = Some(peers),
+            Err(why) => self.why_not = Some(why),
+        }
+    }
+
+    /// Keeps what a run writes, perhaps into the tree, from being sent. As inputs, these files would differ in each run,
+    /// and the action cache would never hit.
+    pub fn withhold_outputs(&mut self, files: &ReportFiles, request: &Request) {
+        let root = &request.subject.root;
+        let cache = request.environment.cache_directory.clone();
+        let Some(peers) = &mut self.peers else { return };
+        let streams = ["/dev/stdout", "/dev/stderr"].map(PathBuf::from);
+        peers
+            .inputs
+            .withheld
+            .extend(files.paths().chain(streams).chain(cache));
+        // The reports of an earlier run were there when the inputs were chosen.
+        peers
+            .inputs
+            .chosen
+            .retain(|place| files.paths().all(|report| report != root.join(place)));
+    }
+
+    /// Returns what connects the scheduler with the peers, if any may be used.
+    pub fn peer_source(&self) -> Option<Box<dyn PeerSource>> {
+        Some(Box::new(self.peers.clone()?))
+    }
+
+    /// Returns the permits for HEAVY tests and groups, if the local daemon answers.
+    pub fn permits(&self, max_heavy: usize) -> Option<Arc<Permits>> {
+        self.daemon
+            .as_ref()
+            .map(|(daemon, _)| daemon.permits(max_heavy))
+    }
+
+    /// Returns the reporter that tells the local daemon how far the run is, if it answers.
+    pub fn progress(&self, root: &Path) -> Option<Box<dyn Reporter>> {
+        let (daemon, _) = self.daemon.as_ref()?;
+        Some(Box::new(ProgressReporter::new(daemon.clone(), root)))
+    }
+
+    /// Returns a guess at the number of slots that peers will add to the run.
+    pub fn expected_slots(&self) -> usize {
+        self.peers
+            .as_ref()
+            .map_or(0, |peers| peers.peers.len() * ASSUMED_SLOTS)
+    }
+
+    /// Releases the claimed slots.
+    pub async fn close(self) {
+        // The run's own copies of the session are already dropped.
+        drop(self.peers);
+        let Some((daemon, closed)) = self.daemon else {
+            return;
+        };
+        drop(daemon);
+        let _ = tokio::time::timeout(DAEMON_TIMEOUT, closed).await;
+    }
+
+    async fn find_peers(&mut self, needs: &NetworkNeeds<'_>) -> Result<PeersOptions, NoPeers> {
+        let machines = &needs.request.machines;
+        if machines.network == NetworkUse::Off {
+            return Err(NoPeers::new(PeersError::Off, true));
+        }
+        let has_others = !self.executors.targets.is_empty();
+        let (found, is_expected) = match self.find_daemons(needs, has_others).await {
+            Ok(found) => found,
+            Err(why) if has_others => {
+                self.why_no_daemons = Some(why);
+                let cache = needs
+                    .request
+                    .environment
+                    .cache_directory
+                    .clone()
+                    .unwrap_or_else(|| needs.root.join(".flotilla"))
+                    .join("inputs");
+                let identity = Arc::new(Identity::anonymous());
+                (
+                    Found {
+                        targets: Vec::new(),
+                        trusted: Vec::new(),
+                        others_join: false,
+                        identity,
+                        cache,
+                    },
+                    false,
+                )
+            }
+            Err(why) => return Err(why),
+        };
+        self.options(needs, found)
+            .map_err(|why| NoPeers::new(why, is_expected && !has_others))
+    }
+
+    /// Finds the peers that have daemons. Also returns whether the user does not count on them.
+    async fn find_daemons(
+        &mut self,
+        needs: &NetworkNeeds<'_>,
+        has_others: bool,
+    ) -> Result<(Found, bool), NoPeers> {
+        let machines = &needs.request.machines;
+        let asked_for = machines.network == NetworkUse::Wanted
+            || !machines.peer.is_empty()
+            || needs.slots == 0 && !has_others;
+        let named = needs.request.machines.home.is_some();
+        let Some(home) = Home::find(needs.request.machines.home.clone()) else {
+            return Err(NoPeers::new(PeersError::NoHome, !asked_for));
+        };
+        if !home.key_file().exists() {
+            // Without an identity there are no peers. An error only if the user asked for peers or named a home.
+            let error = PeersError::NoIdentity(home.path().into());
+            return Err(NoPeers::new(error, !asked_for && !named));
+        }
+        let identity = Arc::new(home.identity().map_err(PeersError::from)?);
+        let found = self.usable_peers(needs, &home, identity, asked_for).await?;
+        if !asked_for && !cfg!(target_os = "linux") {
+            return Err(NoPeers::new(PeersError::OffByDefault, true));
+        }
+        let is_expected = found.targets.is_empty() && !asked_for;
+        Ok((found, is_expected))
+    }
+
+    /// Finds out which peers can be used.
+    async fn usable_peers(
+        &mut self,
+        needs: &NetworkNeeds<'_>,
+        home: &Home,
+        identity: Arc<Identity>,
+        asked_for: bool,
+    ) -> Result<Found, NoPeers> {
+        let named = &needs.request.machines.peer;
+        let is_needed = named.is_empty()
+            && (asked_for || needs.request.machines.network_min_seconds == Some(0));
+        let patience = if is_needed {
+            NEEDED_DAEMON_TIMEOUT
+        } else {
+            DAEMON_TIMEOUT
+        };
+        let asked = self
+            .ask_daemon(home, &identity, needs.slots, patience)
+            .await;
+        let cache = home.path().join("data/inputs");
+        if !named.is_empty() {
+            // Named peers need no daemon. But other machines may run tests through it, so slots are claimed.
+            if let Err(reason) = asked {
+                log::info!("no slots claimed: {reason}");
+            }
+            let mut targets = Vec::new();
+            for peer in named {
+                targets.push(named_peer(peer).await?);
+            }
+            return Ok(Found {
+                targets,
+                trusted: trusted(home)?,
+                others_join: false,
+                identity,
+                cache,
+            });
+        }
+        let peers = asked.map_err(|error| {
+            let is_not_running = matches!(error, PeersError::Connect(ConnectError::Nobody { .. }));
+            NoPeers::new(error, is_not_running && !asked_for)
+        })?;
+        let names = PeerNames::new(&peers);
+        self.unusable = obstacles(&peers, &names);
+        let targets: Vec<Target> = in_dialling_order(&peers)
+            .filter_map(|peer| Target::reported(peer, &names))
+            .collect();
+        let reasons: Vec<String> = peers
+            .iter()
+            .filter_map(|peer| Some(format!("{}: {}", names.name(peer), unusable(peer)?)))
+            .collect();
+        let reasons = if reasons.is_empty() {
+            String::new()
+        } else {
+            format!(": {}", reasons.join("; "))
+        };
+        // A trusted peer that is away now may be back soon.
+        let others_join = needs.slots > 0 && peers.iter().any(|peer| !peer.chain.is_empty());
+        if targets.is_empty() && !others_join {
+            return Err(NoPeers::new(PeersError::NoneUsable(reasons), !asked_for));
+        }
+        // Nobody expects help from peers that are switched off.
+        if targets.is_empty() && (asked_for || !reasons.is_empty()) {
+            notice!(
+                "runner: no usable peers yet{reasons}; peers join the run as soon as they are usable"
+            );
+        }
+        Ok(Found {
+            targets,
+            trusted: Vec::new(),
+            others_join,
+            identity,
+            cache,
+        })
+    }
+
+    /// The options for a run on these peers.
+    fn options(
+        &mut self,
+        needs: &NetworkNeeds<'_>,
+        mut found: Found,
+    ) -> Result<PeersOptions, PeersError> {
+        let machines = &needs.request.machines;
+        let inputs = needs.tree.inputs()?;
+        let (engine, libraries) = engine(needs.root, &inputs)?;
+        let selection = selection(needs.root, inputs, libraries, machines)?;
+        let Executors {
+            targets,
+            launch,
+            gateway,
+        } = &self.executors;
+        found.targets.splice(..0, targets.iter().cloned());
+        // A worker has three pipes instead of a socket.
+        let affordable = affordable_peers(needs.slots, found.targets.len() + targets.len())
+            .min(found.targets.len());
+        self.unusable
+            .extend(found.targets.drain(affordable..).map(|target| PeerNews {
+                peer: target.name,
+                part: PeerPart::Idle {
+                    reason: "the limit of open files allows no more peers".into(),
+                },
+            }));
+        let at_once = !machines.peer.is_empty() || !targets.is_empty() || needs.slots == 0;
+        let after = machines.network_min_seconds.or(at_once.then_some(0));
+        Ok(PeersOptions {
+            identity: found.identity,
+            peers: found.targets,
+            launch: launch.clone(),
+            gateway: gateway.clone(),
+            others_join: found.others_join,
+            trusted: found.trusted,
+            after: after.map(|seconds| Duration::from_secs(seconds.into())),
+            engine,
+            inputs: selection,
+            cache: found.cache,
+            env: environment::for_peers(needs.request, needs.tree.keeps_lang()),
+            timeout: Duration::from_secs(
+                machines.peer_timeout.unwrap_or(DEFAULT_PEER_TIMEOUT).into(),
+            ),
+            infra_retries: machines.infra_retries.unwrap_or(INFRA_RETRIES),
+            infra_wait: Duration::from_secs(
+                machines.infra_wait.unwrap_or(DEFAULT_INFRA_WAIT).into(),
+            ),
+            timing: Timing::default(),
+            daemon: self.daemon.as_ref().map(|(daemon, _)| daemon.clone()),
+        })
+    }
+
+    /// Asks the local daemon for peers, and claims slots.
+    async fn ask_daemon(
+        &mut self,
+        home: &Home,
+        identity: &Identity,
+        jobs: usize,
+        patience: Duration,
+    ) -> Result<Vec<PeerView>, PeersError> {
+        let address = home.local_port(home.ports()?);
+        let asking = async {
+            let mut client = Client::connect(address.clone(), identity).await?;
+            let slots = u16::try_from(jobs).unwrap_or(u16::MAX);
+            if let Err(error) = client.ask(Question::ClaimSlots { slots }).await {
+                log::info!("no slots claimed: {error}");
+            }
+            let peers = client.peers().await;
+            Ok((client, peers))
+        };
+        match tokio::time::timeout(patience, asking).await {
+            Ok(Ok((client, peers))) => {
+                let known = peers.as_deref().unwrap_or_default();
+                self.daemon = Some(DaemonSession::start(client, known));
+                Ok(peers?)
+            }
+            Ok(Err(source @ ConnectError::OtherIdentity { .. })) => {
+                Err(PeersError::OtherIdentity {
+                    home: home.path().into(),
+                    source: Box::new(source),
+                })
+            }
+            Ok(Err(error)) => Err(error.into()),
+            Err(_) => Err(PeersError::Silent(address, patience)),
+        }
+    }
+}
+
+/// The peers of a run.
+struct Found {
+    targets: Vec<Target>,
+    /// The keys that named peers may have.
+    trusted: Vec<Fingerprint>,
+    /// Whether further peers may join later.
+    others_join: bool,
+    identity: Arc<Identity>,
+    /// The file that keeps the digests of inputs.
+    cache: PathBuf,
+}
+
+/// Peers in the order in which they are dialled: the least busy first; of equally busy ones, the fastest. A spare
+/// peer may be busy or gone, so it comes after those that are known to be idle.
+fn in_dialling_order(peers: &[PeerView]) -> impl Iterator<Item = &PeerView> {
+    let mut peers: Vec<&PeerView> = peers.iter().collect();
+    peers.sort_by_key(|peer| {
+        let load = peer.load.unwrap_or_default();
+        // The peer is shared with the clients that are there, so they count most.
+        let busy = u32::from(load.running) + 1000 * u32::from(load.waiting);
+        (
+            busy,
+            peer.link == LinkView::Spare,
+            Reverse(peer.performance.unwrap_or(0)),
+            Reverse(peer.jobs),
+        )
+    });
+    peers.into_iter()
+}
+
+/// The reason why a peer that is present and trusted cannot be used. Absent peers are not worth a line in each run.
+fn unusable(peer: &PeerView) -> Option<String> {
+    if peer.present && !peer.chain.is_empty() {
+        peer.obstacle.clone()
+    } else {
+        None
+    }
+}
+
+/// Why machines cannot be used, for the run's events.
+fn obstacles(peers: &[PeerView], names: &PeerNames<'_>) -> Vec<PeerNews> {
+    let trusted = peers
+        .iter()
+        .filter(|peer| !peer.chain.is_empty())
+        .map(|peer| (peer, names.name(peer)));
+    let strangers = peers
+        .iter()
+        .filter(|peer| peer.chain.is_empty() && peer.present);
+    // A stranger may take the name of a trusted peer.
+    let strangers = strangers.map(|peer| {
+        (
+            peer,
+            format!("{} ({})", names.name(peer), peer.fingerprint.short()),
+        )
+    });
+    let news = |(peer, name): (&PeerView, String)| {
+        let part = match (unusable(peer), peer.obstacle.as_ref()?, &peer.remedy) {
+            (Some(reason), ..) => PeerPart::Out { reason },
+            (None, obstacle, Some(remedy)) => PeerPart::Idle {
+                reason: format!("{obstacle}: {remedy}"),
+            },
+            (None, obstacle, None) => PeerPart::Idle {
+                reason: obstacle.clone(),
+            },
+        };
+        Some(PeerNews { peer: name, part })
+    };
+    trusted
+        .chain(strangers.take(MAX_STRANGERS))
+        .filter_map(news)
+        .collect()
+}
+
+/// A peer that was named on the command line.
+async fn named_peer(name: &str) -> Result<Target, PeersError> {
+    let address = host::look_up(name, WORK_PORT).await;
+    let address = address.map_err(|source| PeersError::Lookup {
+        name: name.into(),
+        source,
+    })?;
+    Ok(Target {
+        name: name.to_owned(),
+        reach: Reach::Port(address),
+        key: None,
+    })
+}
+
+/// The keys that this machine trusts, read from disk.
+fn trusted(home: &Home) -> Result<Vec<Fingerprint>, PeersError> {
+    let (ledger, warnings) = Ledger::open(home, Policy::default(), unix_seconds())?;
+    for warning in warnings {
+        log::warn!("{warning}");
+    }
+    Ok(ledger.core().trusted().copied().collect())
+}
+
+/// What the engines need from a peer, and the libraries that are sent with them.
+fn engine(root: &TreeRoot, inputs: &Inputs) -> Result<(Engine, Vec<Placed>), PeersError> {
+    if !inputs.native {
+        return Ok((Engine::Builtin, Vec::new()));
+    }
+    let environment = &root.library_path;
+    let survey = survey(&inputs.programs, environment)?;
+    if let Some(script) = &survey.not_elf
+        && !environment.is_empty()
+    {
+        return Err(PeersError::Script(script.clone()));
+    }
+    let place = Path::new(RESERVED).join("lib");
+    let libraries: Vec<_> = survey
+        .libraries
+        .into_iter()
+        .map(|(name, source)| Placed {
+            source,
+            place: place.join(name),
+        })
+        .collect();
+    let text = |path: &Path| path.to_string_lossy().into_owned();
+    let mut elsewhere: Vec<Elsewhere> = Vec::new();
+    for Outside { source, place } in &inputs.outside {
+        let (Some(dir), Some(place)) = (source.parent(), place.parent()) else {
+            continue;
+        };
+        let found = Elsewhere {
+            place: text(place),
+            path: text(dir),
+        };
+        if !elsewhere.contains(&found) {
+            elsewhere.push(found);
+        }
+    }
+    let native = Native {
+        arch: survey.foreign_arch.unwrap_or(std::env::consts::ARCH).into(),
+        versions: survey.versions,
+        level: survey.level,
+        probes: inputs.probes.clone(),
+        libraries: if libraries.is_empty() {
+            Vec::new()
+        } else {
+            vec![text(&place)]
+        },
+        elsewhere,
+        ..Native::here()
+    };
+    Ok((Engine::Native(native), libraries))
+}
+
+/// What peers are sent. Prints what of it is outside the tree.
+fn selection(
+    root: &TreeRoot,
+    mut inputs: Inputs,
+    libraries: Vec<Placed>,
+    machines: &Machines,
+) -> Result<Selection, PeersError> {
+    // What is outside has no place in the tree: naming it only allows the tree to use it.
+    let is_inside = |path: &&PathBuf| path.is_relative() && !path.starts_with("..");
+    inputs
+        .chosen
+        .extend(machines.inputs.iter().filter(is_inside).cloned());
+    let sources: Vec<PathBuf> = libraries
+        .iter()
+        .map(|library| library.source.clone())
+        .collect();
+    let granted = grants(root, &inputs, &sources)?;
+    announce(root, &granted);
+    let engine = |place: PathBuf| Placed {
+        source: root.join(&place),
+        place,
+    };
+    let outside = |Outside { source, place }| Placed { source, place };
+    let engines = inputs
+        .engines
+        .into_iter()
+        .map(engine)
+        .chain(inputs.outside.into_iter().map(outside));
+    Ok(Selection {
+        root: ReadRoot::confined(root, granted).map_err(PeersError::Tree)?,
+        chosen: inputs.chosen,
+        withheld: credentials(&machines.remote, root)
+            .into_iter()
+            .chain(root.home.clone())
+            .collect(),
+        placed: engines.chain(libraries).collect(),
+    })
+}
+
+/// Returns how many of `peers` can be used without taking the file descriptors of `slots`; warns if not all.
+fn affordable_peers(slots: usize, peers: usize) -> usize {
+    let (affordable, limit) = peers_within_limit(slots, peers, allow_open_files);
+    if affordable < peers {
+        notice!(
+            "runner: warning: the limit of {limit} open files (ulimit -n) is too low for {peers} peers: \
+             using {affordable}"
+        );
+    }
+    affordable
+}
+
+/// Returns how many of `peers` fit into the limit of open files, and that limit. `allow` raises the
+/// limit towards the number that it is given, and returns it.
+fn peers_within_limit(slots: usize, peers: usize, allow: impl Fn(u64) -> u64) -> (usize, u64) {
+    // A peer needs its link, and the file that it is being sent.
+    const PER_PEER: u64 = 2;
+    // This many peers fit into the descriptors of the rest of the process.
+    const FREE_PEERS: u64 = 8;
+    let taken = descriptors_for(slots) - FREE_PEERS * PER_PEER;
+    let limit = allow(taken.saturating_add(PER_PEER * peers as u64));
+    let fitting = (limit.saturating_sub(taken) / PER_PEER).max(1);
+    (fitting.min(peers as u64) as usize, limit)
+}
+
+#[cfg(test)]
+mod tests {
+    use flotilla_messages::port::status::Load;
+
+    use super::*;
+
+    #[test]
+    fn peers_get_only_the_descriptors_that_the_slots_leave() {
+        let fitting = |limit: u64| peers_within_limit(4, 100, |wanted| wanted.min(limit)).0;
+        assert_eq!(fitting(u64::MAX), 100);
+        assert_eq!(fitting(descriptors_for(4)), 8);
+        assert_eq!(fitting(descriptors_for(4) + 21), 18);
+        assert_eq!(fitting(0), 1, "one peer is always tried");
+    }
+
+    #[test]
+    fn free_peers_come_before_busy_ones_and_fast_ones_before_slow_ones() {
+        let peer = |number: u8, running, waiting, performance| PeerView {
+            fingerprint: Fingerprint([number; 32]),
+            address: None,
+            jobs: Some(4),
+            platform: None,
+            software: None,
+            load: Some(Load {
+                running,
+                waiting,
+                ..Load::default()
+            }),
+            chain: Vec::new(),
+            trusts_me: Vec::new(),
+            barred: false,
+            heard: None,
+            present: true,
+            link: LinkView::None,
+            obstacle: None,
+            performance,
+            name: None,
+            remedy: None,
+            revocation: None,
+            refusal: None,
+        };
+        let mut peers = vec![
+            peer(1, 4, 2, Some(9000)),
+            peer(2, 4, 0, None),
+            peer(3, 0, 0, None),
+            peer(4, 0, 0, Some(800)),
+            peer(5, 0, 0, Some(4000)),
+        ];
+        peers[2].load = None;
+        let order: Vec<u8> = in_dialling_order(&peers)
+            .map(|peer| peer.fingerprint.0[0])
+            .collect();
+        assert_eq!(order, [5, 4, 3, 2, 1]);
+    }
+}

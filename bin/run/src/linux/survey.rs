@@ -1,0 +1,155 @@
+//! Asks the machines of a request whether they can be used, for `runner peers`.
+
+use std::fmt::Display;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use flotilla_cluster::launch::{Launchers, WorkerStart};
+use flotilla_cluster::peers::PeersOptions;
+use flotilla_cluster::proxy::{Reach, Target, check_port};
+use flotilla_messages::{PeerNews, PeerPart};
+use flotilla_report::format::counted;
+
+use super::executors::ExecutorsError;
+use super::network::{Network, NetworkNeeds};
+
+/// What the machines of a request have answered.
+#[derive(Debug)]
+pub struct MachineSurvey {
+    /// One row for each executor, this machine first.
+    pub rows: Vec<ExecutorRow>,
+    /// Whether a machine cannot be used that the run would ask.
+    pub is_lacking: bool,
+}
+
+/// What is known of one executor.
+#[derive(Debug)]
+pub struct ExecutorRow {
+    /// Its name in a run.
+    pub name: String,
+    /// How it is reached, such as `ssh`.
+    pub by: &'static str,
+    /// Whether a run would use it.
+    pub is_used: bool,
+    /// What it says of itself, or why it is not used.
+    pub details: String,
+}
+
+impl ExecutorRow {
+    /// Creates the row of an executor from what it says of itself, or from the reason why it is not used.
+    fn new(name: &str, by: &'static str, answer: Result<String, impl Display>) -> Self {
+        Self {
+            name: name.to_owned(),
+            by,
+            is_used: answer.is_ok(),
+            details: answer.unwrap_or_else(|reason| reason.to_string()),
+        }
+    }
+}
+
+/// Asks all executors at once. Sends no input, and runs no test.
+///
+/// # Errors
+/// The settings cannot be followed.
+pub fn survey(needs: &NetworkNeeds<'_>) -> Result<MachineSurvey, ExecutorsError> {
+    let network = Network::new(needs)?;
+    Ok(actix_rt::System::new().block_on(ask_network(network, needs)))
+}
+
+async fn ask_network(mut network: Network, needs: &NetworkNeeds<'_>) -> MachineSurvey {
+    let jobs = match needs.slots {
+        0 => Err("--local-jobs=0"),
+        slots => Ok(counted(slots, "job")),
+    };
+    let mut rows = vec![ExecutorRow::new("this machine", "", jobs)];
+    network.find(needs).await;
+    let asked = match network.peers.take() {
+        Some(peers) => ask_all(peers).await,
+        None => Vec::new(),
+    };
+    let is_lacking = asked.iter().any(|row| !row.is_used)
+        || network.why_not.as_ref().is_some_and(|why| !why.is_expected);
+    rows.extend(asked);
+    for PeerNews { peer, part } in std::mem::take(&mut network.unusable) {
+        if let PeerPart::Idle { reason } | PeerPart::Out { reason } = part {
+            rows.push(ExecutorRow::new(&peer, "peerd", Err(reason)));
+        }
+    }
+    if let Some(why) = &network.why_not {
+        rows.push(ExecutorRow::new("other machines", "", Err(why)));
+    } else if let Some(why) = &network.why_no_daemons
+        && !why.is_expected
+    {
+        rows.push(ExecutorRow::new("paired machines", "peerd", Err(why)));
+    }
+    network.close().await;
+    MachineSurvey { rows, is_lacking }
+}
+
+async fn ask_all(peers: PeersOptions) -> Vec<ExecutorRow> {
+    let launchers = Rc::new(Launchers::new(peers.launch.clone(), peers.timeout));
+    let peers = Rc::new(peers);
+    let is_further_pilot =
+        |target: &&Target| matches!(target.reach, Reach::Worker(WorkerStart::Pilot(2..)));
+    let ask = |target: &Target| {
+        actix_rt::spawn(ask(
+            target.clone(),
+            Rc::clone(&peers),
+            Rc::clone(&launchers),
+        ))
+    };
+    let asked: Vec<_> = peers
+        .peers
+        .iter()
+        .filter(|target| !is_further_pilot(target))
+        .map(ask)
+        .collect();
+    let mut rows = Vec::new();
+    for row in asked {
+        rows.extend(row.await);
+    }
+    rows
+}
+
+async fn ask(target: Target, peers: Rc<PeersOptions>, launchers: Rc<Launchers>) -> ExecutorRow {
+    let Target {
+        mut name,
+        reach,
+        key,
+    } = target;
+    match reach {
+        Reach::Port(address) => {
+            let keys = key.map_or_else(|| peers.trusted.clone(), |key| vec![key]);
+            let later = |text: String| match peers.after.map(|after| after.as_secs()) {
+                None => format!("{text}; used if that saves time"),
+                Some(0) => text,
+                Some(seconds) => format!("{text}; joins after {seconds} s (--network-min-seconds)"),
+            };
+            let checked = check_port(address, &peers.identity, keys).await;
+            ExecutorRow::new(&name, "peerd", checked.map(later))
+        }
+        Reach::Worker(start) => {
+            let by = match start {
+                WorkerStart::Ssh(_) => "ssh",
+                WorkerStart::Command(_) | WorkerStart::Socket(_) => "launch",
+                WorkerStart::Pilot(_) => "slurm",
+            };
+            if let Some(slurm) = peers
+                .launch
+                .slurm
+                .as_ref()
+                .filter(|slurm| by == "slurm" && slurm.pilots > 1)
+            {
+                name = format!("{name} to {}", slurm.pilots);
+            }
+            ExecutorRow::new(&name, by, launchers.check(&start).await)
+        }
+        Reach::Gateway => {
+            let gateway = peers.gateway.as_ref().map(Arc::clone);
+            let check = move || gateway.ok_or("there is no gateway")?.check();
+            let checked = actix_rt::task::spawn_blocking(check).await;
+            let checked = checked.unwrap_or_else(|panic| Err(panic.into()));
+            ExecutorRow::new(&name, "remote", checked)
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! `--baseline`: checks the earlier build that the user has named.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use flotilla_execution::pool::BUILTIN_ENGINE;
+use flotilla_messages::{Baseline, Program};
+use flotilla_os::files::has_execute_bit;
+use flotilla_suites::Products;
+
+use crate::request::BaselinePolicy;
+
+/// Why there is no baseline to compare with.
+#[derive(Debug, thiserror::Error)]
+pub enum BaselineError {
+    /// The path leads nowhere.
+    #[error("invalid --baseline: {}: {}", .0.display(), .1)]
+    Missing(PathBuf, #[source] io::Error),
+    /// The file cannot be executed.
+    #[error("invalid --baseline: {} is not a program", .0.display())]
+    NoProgram(PathBuf),
+    /// The directory has none of these programs.
+    #[error("invalid --baseline: {} has none of the programs of these tests: {}", .0.display(), .1)]
+    NoEngine(PathBuf, String),
+    /// The path cannot be a word of a command.
+    #[error("invalid --baseline: {} is not UTF-8", .0.display())]
+    NotText(PathBuf),
+}
+
+/// Returns the baseline for the tests of `tree`.
+///
+/// # Errors
+/// [`BaselineError`]
+pub fn find(policy: &BaselinePolicy, tree: &Products) -> Result<Baseline, BaselineError> {
+    let excuses = policy.excuses;
+    let missing = |source| BaselineError::Missing(policy.path.clone(), source);
+    // Links stay, as an engine may look for its snapshot beside the name by which it was started.
+    let path = std::path::absolute(&policy.path).map_err(missing)?;
+    let is_dir = path.metadata().map_err(missing)?.is_dir();
+    let text = path
+        .to_str()
+        .ok_or_else(|| BaselineError::NotText(path.clone()))?;
+    let mut programs: Vec<String> = tree.programs().into_iter().map(name_of).collect();
+    programs.sort();
+    if is_dir {
+        if !programs.iter().any(|name| path.join(name).is_file()) {
+            return Err(BaselineError::NoEngine(path, programs.join(", ")));
+        }
+        return Ok(Baseline {
+            dir: text.into(),
+            engine: None,
+            excuses,
+        });
+    }
+    if !has_execute_bit(&path) {
+        return Err(BaselineError::NoProgram(path));
+    }
+    Ok(Baseline {
+        dir: path.parent().unwrap_or(&path).display().to_string(),
+        engine: Some((replaced_engine(tree), file_name(text).into())),
+        excuses,
+    })
+}
+
+/// Returns the name of the program for which a baseline stands that is a single file.
+fn replaced_engine(tree: &Products) -> String {
+    // Tests with only one program, such as a GoogleTest binary, need not call it their engine. A program outside the
+    // tree, such as `sh`, is no part of the build.
+    if let [only] = tree.programs()[..] {
+        let is_outside =
+            matches!(only, Program::Shell(path) if Path::new(&path.relative()).is_absolute());
+        if !is_outside {
+            return name_of(only);
+        }
+    }
+    name_of(&tree.main_engine())
+}
+
+fn name_of(program: &Program) -> String {
+    match program {
+        Program::Builtin => BUILTIN_ENGINE.into(),
+        Program::Shell(path) => file_name(&path.relative()).into(),
+    }
+}
+
+fn file_name(path: &str) -> &str {
+    Path::new(path)
+        .file_name()
+        .and_then(|name| name.to_str())
+        .unwrap_or(path)
+}

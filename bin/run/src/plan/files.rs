@@ -1,0 +1,152 @@
+//! The files on which a run depends.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use flotilla_messages::case::named_files;
+use flotilla_messages::{Cases, TestCase};
+use flotilla_store::engine::{survey, with_files_beside};
+use flotilla_suites::{Products, SETTINGS_FILE};
+
+use super::setup::TreeSetup;
+use crate::request::Request;
+use crate::tree::engines::fixed_engines;
+use crate::tree::environment::library_path;
+use crate::tree::left_out::test_root;
+
+/// The files on which the selection and the results of a run depend. All paths are absolute. Some files do not exist, but
+/// would count if they did.
+#[derive(Clone, Debug, Default)]
+pub struct RunFiles {
+    /// The programs under test, apart from those that the run may build.
+    pub engines: BTreeSet<PathBuf>,
+    /// What people edit or build: the engines with their libraries and snapshots, the settings, the lists, and the source
+    /// and the expected file of each test.
+    pub inputs: BTreeSet<PathBuf>,
+    /// The other files that the commands of tests name. Most are harnesses, but a test may write to one.
+    pub named: BTreeSet<PathBuf>,
+    /// The directories in which tests are found, at any depth.
+    pub searched: BTreeSet<PathBuf>,
+    /// The directory in which suites are found.
+    pub test_root: PathBuf,
+    /// The history keys of the tests that these files are for.
+    pub tests: BTreeSet<u64>,
+}
+
+impl RunFiles {
+    /// Returns the files that are known without a plan: the settings, what these name, and the tree's own engine.
+    pub fn from_request(request: &Request) -> Self {
+        let mut files = Self::named_by(request);
+        files.searched.insert(files.test_root.clone());
+        // A build that cannot be read has no engine to wait for.
+        let builds = TreeSetup::new(request).and_then(|setup| setup.describe());
+        for build in builds.unwrap_or_default() {
+            files
+                .inputs
+                .insert(request.subject.root.join(build.main_engine));
+        }
+        files
+    }
+
+    /// Returns the files of these tests of `products`.
+    pub(super) fn from_tests(products: &Products, cases: &dyn Cases, request: &Request) -> Self {
+        let mut files = Self::named_by(request);
+        files.inputs.extend(products.describing_files());
+        for engine in fixed_engines(products, request) {
+            files.add_engine(engine, &library_path(request));
+        }
+        for suite in products.suite_names() {
+            // test262 and Node's tests may lie in the test root itself.
+            let own = files.test_root.join(suite);
+            files.searched.insert(if own.is_dir() {
+                own
+            } else {
+                files.test_root.clone()
+            });
+        }
+        // Tests that run several times have the same files each time, and there may be no end of them.
+        let cases = if products.repeats().is_several() {
+            products
+        } else {
+            cases
+        };
+        let count = products.listing().count();
+        for entry in cases.entries().take(count) {
+            files.tests.insert(entry.history_key);
+            if let Some(source) = cases.source_file(entry.id) {
+                files.add_source(source);
+            }
+            if let Ok(case) = cases.case(entry.id) {
+                files.add_case(&case, &request.subject.root);
+            }
+        }
+        files.named = &files.named - &files.inputs;
+        files
+    }
+
+    /// Returns the files of settings, and the files that the request names.
+    fn named_by(request: &Request) -> Self {
+        let Request {
+            subject,
+            environment,
+            ..
+        } = request;
+        let root = &subject.root;
+        let mut named: Vec<PathBuf> = [
+            &subject.expectations[..],
+            &subject.skip_list,
+            &subject.gtest,
+        ]
+        .concat();
+        named.extend(subject.shell.iter().chain(&subject.host).map(PathBuf::from));
+        if !subject.no_config {
+            named.push(SETTINGS_FILE.into());
+            named.extend(
+                environment
+                    .config_directory
+                    .iter()
+                    .map(|dir| dir.join(SETTINGS_FILE)),
+            );
+        }
+        if let Some(list) = &request.selection.test_list {
+            named.extend(std::path::absolute(list));
+        }
+        Self {
+            inputs: named.iter().map(|path| root.join(path)).collect(),
+            searched: subject
+                .test262
+                .iter()
+                .map(|checkout| checkout.join("test"))
+                .collect(),
+            test_root: test_root(subject),
+            ..Self::default()
+        }
+    }
+
+    fn add_engine(&mut self, engine: PathBuf, library_path: &[PathBuf]) {
+        self.inputs.extend(with_files_beside(&engine));
+        match survey(std::slice::from_ref(&engine), library_path) {
+            Ok(found) => self.inputs.extend(found.libraries.into_values()),
+            Err(error) => log::debug!("the libraries of {} are unknown: {error}", engine.display()),
+        }
+        self.engines.insert(engine);
+    }
+
+    fn add_source(&mut self, source: PathBuf) {
+        // A suite may take its tests from outside its directory.
+        if !self.searched.iter().any(|dir| source.starts_with(dir)) {
+            self.searched.extend(source.parent().map(PathBuf::from));
+        }
+        self.inputs.insert(source);
+    }
+
+    fn add_case(&mut self, case: &TestCase, root: &Path) {
+        self.inputs.extend(
+            case.expected_file
+                .iter()
+                .map(|file| root.join(file.relative())),
+        );
+        self.named
+            .extend(named_files(case).map(|file| root.join(file)));
+    }
+}

@@ -1,0 +1,85 @@
+//! The header of a run: what it is about to do.
+
+use flotilla_messages::{BuildHeader, Forecast, Rounds, RunHeader};
+use flotilla_suites::{Description, Products, Repeats};
+
+/// The optional parts of a header.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct HeaderParts {
+    /// The version whose rules apply (`--report`, `--verbose`).
+    pub rules: bool,
+    /// The numbers of tests by expected outcome (`--report`). Reads the source of each test.
+    pub forecast: bool,
+    /// The expectations without effect (`--warn-unused`).
+    pub unused: bool,
+}
+
+/// Creates the header of a run of these tests.
+pub fn header(products: &Products, parts: HeaderParts) -> RunHeader {
+    RunHeader {
+        builds: products
+            .descriptions()
+            .into_iter()
+            .map(|description| build(description, parts.rules))
+            .collect(),
+        rounds: rounds(products.repeats()),
+        shuffle: products.shuffle(),
+        name_part: products.name_part().map(String::from),
+        forecast: parts.forecast.then(|| forecast(products)),
+        unused_rules: if parts.unused {
+            products.unused_rules()
+        } else {
+            Vec::new()
+        },
+        ..RunHeader::default()
+    }
+}
+
+fn build(description: Description, rules: bool) -> BuildHeader {
+    let assumed = if description.assumed {
+        ": the tree does not state its version"
+    } else {
+        ""
+    };
+    BuildHeader {
+        product: description.has_product.then(|| description.product()),
+        // V8's rules mean nothing in trees that are not V8's.
+        rules: (rules && (description.has_product || !description.assumed))
+            .then(|| format!("{}{assumed}", description.dialect)),
+        build_dir: description.build_dir,
+        detected: description.detected,
+        engine: description.engine,
+        variants: description.variants,
+    }
+}
+
+fn rounds(repeats: Repeats) -> Option<Rounds> {
+    let count = match repeats {
+        Repeats::Once => return None,
+        Repeats::Same(count) | Repeats::Seeds(count) => Some(count.get()),
+        Repeats::Endless | Repeats::EndlessSame => None,
+    };
+    Some(Rounds {
+        count,
+        seeds: repeats.has_seeds(),
+    })
+}
+
+fn forecast(products: &Products) -> Forecast {
+    let mut forecast = Forecast::default();
+    for listed in products.listing() {
+        if listed.skipped.is_some() {
+            forecast.skipped += 1;
+            forecast.total += 1;
+            continue;
+        }
+        match products.listed_case(listed.id) {
+            Ok(case) => forecast.add_expected(&case.expectation.outcomes),
+            Err(_) => {
+                forecast.unrunnable += 1;
+                forecast.total += 1;
+            }
+        }
+    }
+    forecast
+}

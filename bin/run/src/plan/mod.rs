@@ -1,0 +1,328 @@
+//! Selects the tests of a request, and checks that they can run. No test runs here.
+
+mod baseline;
+mod change;
+mod error;
+mod files;
+mod git;
+mod header;
+mod matching;
+mod names;
+mod order;
+mod recall;
+mod rerun;
+mod setup;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Instant;
+
+use flotilla_messages::{Baseline, CaseId, Cases, Entry};
+use flotilla_os::PathExt;
+use flotilla_report::name_part;
+use flotilla_suites::{OpenError, Options, Products, TEST262};
+
+pub use self::baseline::BaselineError;
+use self::change::Change;
+pub use self::change::ChangeError;
+pub use self::error::PlanError;
+pub use self::files::RunFiles;
+use self::git::Git;
+pub use self::git::GitError;
+pub use self::header::{HeaderParts, header};
+pub use self::names::PrintedNames;
+use self::order::{OrderFacts, OrderedCases};
+pub use self::recall::recall;
+use self::rerun::SelectedCases;
+pub use self::setup::{Intent, TreeSetup};
+use crate::history::History;
+use crate::request::{LastRun, Order, Recalled, Request, Selection};
+use crate::slots::wanted_slots;
+use crate::tree::repository::repository_of;
+use crate::tree::root::TreeRoot;
+use crate::tree::{left_out, preparation};
+
+/// The number of seeds of which one is chosen for a random order: few enough that they are quickly typed.
+const SHUFFLE_SEEDS: u32 = 1_000_000;
+
+/// The tests of a request, with the tree that has them.
+pub struct Plan {
+    /// The root of the tree.
+    pub root: TreeRoot,
+    /// The options with which the tree was opened.
+    pub options: Options,
+    /// The opened trees, one for each build.
+    pub products: Arc<Products>,
+    /// The tests to run. If they are only listed or inspected, these are all tests of `products`.
+    pub cases: Arc<dyn Cases>,
+    /// TESTS, and the tests of the list.
+    pub selectors: Vec<String>,
+    /// The variants to which these limit some tests.
+    pub names: PrintedNames,
+    /// What the history, git and the list have said.
+    pub recalled: Arc<Recalled>,
+    /// The tests of `--rerun-failed`, with the ids that they have in this tree.
+    pub rerun: Option<LastRun>,
+    /// What only a run needs. It is empty for any other intent.
+    pub(crate) for_run: ForRun,
+}
+
+/// The parts of a plan that only a run needs.
+#[derive(Default)]
+pub(crate) struct ForRun {
+    /// The history, unless none is kept.
+    pub history: Option<History>,
+    /// The build with which failures are compared.
+    pub baseline: Option<Baseline>,
+    /// The directory for temporary files, without links.
+    pub temp_dir: Option<PathBuf>,
+    /// The change by which tests are ordered; `None` unless likely failures come first.
+    change: Option<Change>,
+}
+
+/// Opens the tree and selects the tests. Each plan has its own seed, and sees the tree as it is now.
+///
+/// Unless the request is silent, warnings about the tree and the selection go to standard error.
+///
+/// # Errors
+/// [`PlanError`]
+pub fn plan(request: &Request, intent: Intent) -> Result<Plan, PlanError> {
+    let deadline = request
+        .policy
+        .total_timeout
+        .and_then(|limit| Instant::now().checked_add(limit));
+    let mut setup = TreeSetup::for_tests(request, intent)?;
+    setup.options.listings.end = deadline;
+    let recalled =
+        recall::recall_in(&setup, request).map_err(|error| matching::explained(error, request))?;
+    if recalled.rerun.as_ref().is_some_and(LastRun::is_empty) {
+        return Err(PlanError::NothingToRerun);
+    }
+    Plan::new(setup, Arc::clone(&recalled), request, intent)
+        .map_err(|error| matching::with_places(matching::explained(error, request), &recalled))
+}
+
+impl Plan {
+    fn new(
+        mut setup: TreeSetup,
+        recalled: Arc<Recalled>,
+        request: &Request,
+        intent: Intent,
+    ) -> Result<Self, PlanError> {
+        let mut for_run = ForRun::default();
+        if intent == Intent::Run {
+            for_run.temp_dir = preparation::temp_dir(&request.invocation, &setup.root)?;
+            setup.options.node.temp_dir.clone_from(&for_run.temp_dir);
+        }
+        let selectors = recall::selectors(&request.selection, &recalled);
+        setup.options = with_selection(setup.options, &request.selection, &selectors, &recalled);
+        let products = open(&setup, request, &selectors)?;
+        // The history is read while the suites are listed.
+        if intent == Intent::Run && !request.policy.no_history {
+            for_run.history = History::open(&products, &setup.root, request);
+        }
+        products
+            .find_tests()
+            .map_err(|error| PlanError::Unreadable(error.to_string()))?;
+
+        let mut plan = Self {
+            root: setup.root,
+            options: setup.options,
+            cases: Arc::<Products>::clone(&products),
+            names: PrintedNames::new(&selectors),
+            rerun: recalled
+                .rerun
+                .as_ref()
+                .map(|last| rerun::in_tree(last, &products)),
+            products,
+            selectors,
+            recalled,
+            for_run,
+        };
+        plan.check_selection(request, intent)?;
+        if matches!(intent, Intent::Run | Intent::Check) {
+            plan.cases = plan.runnable_cases(request)?;
+        }
+        if intent == Intent::Run {
+            if let Some(policy) = &request.policy.baseline {
+                plan.for_run.baseline = Some(baseline::find(policy, &plan.products)?);
+            }
+            plan.for_run.change = plan.change(request)?;
+        }
+        Ok(plan)
+    }
+
+    /// Returns the files on which the run depends. That reads the source of each test.
+    pub fn files(&self, request: &Request) -> RunFiles {
+        RunFiles::from_tests(&self.products, &*self.cases, request)
+    }
+
+    /// Returns the tests in the order in which a run would start them; `None` if that is the order of the listing.
+    ///
+    /// # Errors
+    /// The change that the request names cannot be read.
+    pub fn order_of_starts(&self, request: &Request) -> Result<Option<Vec<CaseId>>, PlanError> {
+        if keeps_order(request) || self.products.repeats().is_several() {
+            return Ok(None);
+        }
+        let mut history = None;
+        if !request.policy.no_history {
+            history = History::open(&self.products, &self.root, request);
+        }
+        let facts = OrderFacts {
+            known: history.as_ref().map(History::known),
+            change: self.change(request)?,
+            slots: wanted_slots(request.machines.jobs).get(),
+            is_hurried: false,
+        };
+        let ordered = OrderedCases::new(Arc::clone(&self.products), Arc::clone(&self.cases), facts);
+        Ok(Some(ordered.entries().map(|entry| entry.id).collect()))
+    }
+
+    /// Returns the tests of a run in the order of their starts, if it has this many slots on all machines.
+    pub(crate) fn ordered_cases(&self, request: &Request, slots: usize) -> Arc<dyn Cases> {
+        let cases = Arc::clone(&self.cases);
+        if keeps_order(request) {
+            return cases;
+        }
+        let facts = OrderFacts {
+            known: self.for_run.history.as_ref().map(History::known),
+            change: self.for_run.change.clone(),
+            slots,
+            is_hurried: true,
+        };
+        Arc::new(OrderedCases::new(Arc::clone(&self.products), cases, facts))
+    }
+
+    /// Checks that TESTS name tests, and says what is left out.
+    fn check_selection(&mut self, request: &Request, intent: Intent) -> Result<(), PlanError> {
+        let products = &*self.products;
+        let lacking = left_out::lacking_data(products, &self.root, &request.subject);
+        matching::check(products, &mut self.names, &lacking, request)?;
+        let is_for_any = left_out::are_for_any_suite(products, &self.selectors);
+        // Other suites have some tests without their data, but test262 has none.
+        if intent != Intent::List
+            && !is_for_any
+            && let Some(data) = lacking.iter().find(|data| data.suite == TEST262)
+        {
+            return Err(PlanError::NoData(data.line.clone()));
+        }
+        if request.outputs.introduces_tests() {
+            left_out::warn_of_lacking(&lacking, is_for_any);
+            // A run says this in its header.
+            if intent == Intent::List
+                && let Some(word) = products.name_part()
+            {
+                notice!("runner: {}", name_part(word));
+            }
+            left_out::skipped_by_name(products);
+        }
+        Ok(())
+    }
+
+    /// Returns the tests to run: those in the named variants, and for a rerun only those that failed.
+    fn runnable_cases(&self, request: &Request) -> Result<Arc<dyn Cases>, PlanError> {
+        let mut cases = Arc::clone(&self.cases);
+        if self.names.any() {
+            let names = self.names.clone();
+            let products = Arc::clone(&self.products);
+            let runs = Box::new(move |entry: &Entry| names.allow_id(&products, entry.id));
+            cases = Arc::new(SelectedCases { cases, runs });
+        }
+        if let Some(last) = &self.rerun {
+            let selection = &request.selection;
+            let is_whole =
+                self.selectors.is_empty() && selection.shard.is_none() && !selection.is_narrowed();
+            let whole = Some(&*self.products).filter(|_| is_whole);
+            let is_told = request.outputs.console.is_some();
+            cases =
+                rerun::only_last(cases, last, whole, is_told).ok_or(OpenError::NothingFailed)?;
+        }
+        if !request.outputs.files.conformance.is_empty() && self.products.scoring().is_none() {
+            return Err(PlanError::NoConformance);
+        }
+        self.products.check_engines()?;
+        Ok(cases)
+    }
+
+    /// Returns the change by which tests are ordered; `None` unless likely failures come first.
+    fn change(&self, request: &Request) -> Result<Option<Change>, PlanError> {
+        let Request {
+            subject, policy, ..
+        } = request;
+        if policy.order != Order::Likely || policy.repeats.is_several() {
+            if policy.changes.is_some() && request.outputs.introduces_tests() {
+                notice!(
+                    "runner: warning: --changes has no effect: likely failures do not come first in this run"
+                );
+            }
+            return Ok(None);
+        }
+        // The engine may be built in another repository than that of the tests. Confined, git sees only the tree.
+        let root = &self.root;
+        let engine = match self.products.descriptions().first() {
+            Some(first) if !root.is_confined() => root.join(&first.main_engine).real_path().ok(),
+            _ => None,
+        };
+        let repository = engine
+            .as_deref()
+            .and_then(repository_of)
+            .or_else(|| repository_of(root));
+        let git = Git::new(root, request);
+        let tests = left_out::test_root(subject);
+        let change = match (&policy.changes, repository) {
+            (Some(name), _) => Change::named(name, &git, repository.unwrap_or(root), &tests)?,
+            (None, Some(repository)) if !subject.untrusted_tree => {
+                Change::latest(git, repository, &tests)
+            }
+            (None, _) => Change::default(),
+        };
+        Ok(Some(change))
+    }
+}
+
+/// Whether tests start in the order in which the opened tree lists them.
+pub(crate) fn keeps_order(request: &Request) -> bool {
+    matches!(request.policy.order, Order::Listed | Order::Shuffled(_))
+}
+
+fn with_selection(
+    mut options: Options,
+    selection: &Selection,
+    selectors: &[String],
+    recalled: &Recalled,
+) -> Options {
+    options.tests = PrintedNames::selectors(selectors);
+    options.exclude = selection
+        .exclude
+        .iter()
+        .map(|text| Selection::selector(text))
+        .collect();
+    options.shard = selection.shard;
+    options.filters.clone_from(&recalled.filters);
+    options.facts = Arc::clone(&recalled.facts);
+    // The names of an earlier run's tests are known, so that no other suite is read.
+    options.recalled = recalled
+        .rerun
+        .as_ref()
+        .map(LastRun::names)
+        .unwrap_or_default();
+    options.node.known_flaky.clone_from(&recalled.flaky);
+    options
+}
+
+fn open(
+    setup: &TreeSetup,
+    request: &Request,
+    selectors: &[String],
+) -> Result<Arc<Products>, PlanError> {
+    let mut products = setup.open(request.policy.repeats)?;
+    if let Order::Shuffled(seed) = request.policy.order {
+        products = products
+            .shuffled(seed.unwrap_or_else(|| setup::random_seed().unsigned_abs() % SHUFFLE_SEEDS));
+    }
+    if request.outputs.introduces_tests() {
+        left_out::before_run(&products, selectors);
+    }
+    Ok(Arc::new(products))
+}

@@ -1,0 +1,168 @@
+//! TESTS in the form in which reports print them, where `mjsunit/a (stress)` is the test in that variant alone.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use flotilla_messages::CaseId;
+use flotilla_messages::name::PrintedName;
+use flotilla_suites::Products;
+
+/// The variants to which TESTS limit some tests.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PrintedNames {
+    /// Variations ([`TestName::variation`](flotilla_messages::TestName::variation)) by `suite/name`.
+    limits: BTreeMap<String, BTreeSet<String>>,
+    /// Tests whose own names look like printed ones that mean another test.
+    shadowed: BTreeSet<String>,
+}
+
+impl PrintedNames {
+    /// Reads TESTS.
+    pub fn new(tests: &[String]) -> Self {
+        let mut limits: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+        for printed in tests.iter().filter_map(|text| PrintedName::parse(text)) {
+            limits
+                .entry(printed.name.into_owned())
+                .or_default()
+                .insert(printed.variation.to_owned());
+        }
+        // A test that is also named without a variant runs in all.
+        limits.retain(|path, _| !tests.contains(path));
+        Self {
+            limits,
+            shadowed: BTreeSet::new(),
+        }
+    }
+
+    /// Returns TESTS as the tree is asked for them. A test's own name may end in brackets, so each such text is tried as
+    /// it is as well.
+    pub fn selectors(tests: &[String]) -> Vec<String> {
+        let printed = tests.iter().filter_map(|text| PrintedName::parse(text));
+        let paths = printed.map(|printed| printed.written.to_owned());
+        tests.iter().cloned().chain(paths).collect()
+    }
+
+    /// Removes those of the unmatched selectors that another reading of the same text makes up for.
+    pub fn retain_unmatched<T>(&self, unmatched: &mut Vec<T>, text: impl Fn(&T) -> &str) {
+        let texts: BTreeSet<String> = unmatched
+            .iter()
+            .map(|entry| text(entry).to_owned())
+            .collect();
+        unmatched.retain(|entry| {
+            let whole = |variation: &String| format!("{} ({variation})", text(entry));
+            let variations = self.limits.get(text(entry)).into_iter().flatten();
+            PrintedName::parse(text(entry)).is_none()
+                && variations.map(whole).all(|whole| texts.contains(&whole))
+        });
+    }
+
+    /// True if the test is not limited to other variants. A test that is skipped in all variants has none.
+    pub fn allow(&self, path: &str, variation: &str) -> bool {
+        if self.shadowed.contains(path) {
+            return false;
+        }
+        variation.is_empty()
+            || self
+                .limits
+                .get(path)
+                .is_none_or(|limits| limits.contains(variation))
+    }
+
+    /// True if this test of the tree is not limited to other variants.
+    pub fn allow_id(&self, tree: &Products, id: CaseId) -> bool {
+        !self.any()
+            || tree
+                .name_of(id)
+                .is_none_or(|name| self.allow(&name.path(), &name.variation()))
+    }
+
+    /// True if any test is limited to a variant.
+    pub fn any(&self) -> bool {
+        !self.limits.is_empty()
+    }
+
+    /// Reads each name as it is printed where that is possible: `mjsunit/a (stress)` is the test `mjsunit/a` in that
+    /// variant, and the test that is itself called `mjsunit/a (stress)` only if there is no such variant of another one.
+    /// Returns the first name whose test is in the tree, but does not run in that variant.
+    pub fn resolve(&mut self, tree: &Products) -> Option<String> {
+        if !self.any() {
+            return None;
+        }
+        let mut variations: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+        for name in tree.listing().filter_map(|listed| tree.name_of(listed.id)) {
+            variations
+                .entry(name.path())
+                .or_default()
+                .insert(name.variation());
+        }
+        let mut without_variant = None;
+        for (path, limits) in &self.limits {
+            for limit in limits {
+                let name = format!("{path} ({limit})");
+                // A test that is skipped in all variants has none.
+                let runs = |known: &BTreeSet<String>| known.contains(limit) || known.contains("");
+                let is_test = variations.contains_key(&name);
+                match variations.get(path).map(runs) {
+                    Some(true)
+                        if is_test && tree.selected_by(&name).iter().all(|text| *text == name) =>
+                    {
+                        self.shadowed.insert(name);
+                    }
+                    Some(false) if !is_test => without_variant = without_variant.or(Some(name)),
+                    _ => {}
+                }
+            }
+        }
+        without_variant
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn texts(texts: &[&str]) -> Vec<String> {
+        texts.iter().map(|text| (*text).to_owned()).collect()
+    }
+
+    #[test]
+    fn a_printed_name_limits_its_test_to_the_variant() {
+        let tests = [
+            "s/a (stress)",
+            "s/a (default, strict)",
+            "s/b",
+            "s/b (stress)",
+            "s/c* (x)",
+            "\"s/d e*\" (stress)",
+        ];
+        let names = PrintedNames::new(&texts(&tests));
+        assert!(names.allow("s/d e*", "stress") && !names.allow("s/d e*", "default"));
+        assert!(names.allow("s/a", "stress") && names.allow("s/a", "default, strict"));
+        assert!(!names.allow("s/a", "default"));
+        assert!(
+            names.allow("s/b", "default"),
+            "it is named without a variant as well"
+        );
+        assert!(names.allow("s/c", "default"), "a pattern has no variant");
+        assert_eq!(
+            PrintedNames::selectors(&texts(&["s/a (stress)"])),
+            texts(&["s/a (stress)", "s/a"])
+        );
+    }
+
+    #[test]
+    fn one_reading_of_a_name_is_enough() {
+        let unmatched = |list: &[&str]| {
+            let mut left = texts(list);
+            PrintedNames::new(&texts(&["s/a (fast)"])).retain_unmatched(&mut left, |text| text);
+            left
+        };
+        assert_eq!(unmatched(&["s/a (fast)"]), texts(&[]), "a variant of s/a");
+        assert_eq!(
+            unmatched(&["s/a"]),
+            texts(&[]),
+            "a test whose name ends in brackets"
+        );
+        assert_eq!(unmatched(&["s/a (fast)", "s/a"]), texts(&["s/a"]));
+        assert_eq!(unmatched(&["s/b"]), texts(&["s/b"]));
+    }
+}

@@ -1,0 +1,496 @@
+//! The order in which tests start: likely failures first, and then the longest.
+//!
+//! [`OrderedCases`] sorts the entries of a run and gives the likely failures a [`Priority`], which
+//! tells the scheduler to keep their order. Nothing is stored between runs but the history, and
+//! every entry stays: a wrong guess costs time until the first failure, never a verdict.
+
+use std::cmp::Reverse;
+use std::collections::{HashMap, VecDeque};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant, UNIX_EPOCH};
+
+use flotilla_history::{KnownResults, LastResult};
+use flotilla_messages::{
+    CaseId, Cases, Entry, Priority, SkippedTest, TestCase, TestName, Unrunnable,
+};
+use flotilla_suites::Products;
+
+use super::change::{Change, words};
+
+/// How long the first test waits for the history.
+const HISTORY_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long the first test waits for the listing. Tests that are found later are sorted among
+/// themselves, while the others run.
+const LISTING_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long the texts of tests are read. Of the remaining tests, only the names count.
+const READING_TIMEOUT: Duration = Duration::from_millis(700);
+/// The number of bytes at the start of a test that are searched for words.
+const MAX_TEXT: usize = 40_000;
+/// One in this many tests may count as related to the change. Beyond that the guess is no better
+/// than chance, and the longest tests should get their turn.
+const RELATED_ONE_IN: usize = 4;
+/// The length of a test without a history, as in the scheduler's table.
+const UNKNOWN_LENGTH: Duration = Duration::from_millis(100);
+/// The length of such a test if it is marked SLOW.
+const SLOW_LENGTH: Duration = Duration::from_secs(10);
+/// A long test should end within this share of the run's ideal time. The rest allows for errors in
+/// the estimates.
+const IDEAL_SHARE: f64 = 0.8;
+
+/// What decides the order.
+pub struct OrderFacts {
+    /// The results of earlier runs, if there is a history.
+    pub known: Option<KnownResults>,
+    /// The change, which may be empty; `None` for `--order longest`.
+    pub change: Option<Change>,
+    /// The number of tests that are expected to run at a time, on all machines.
+    pub slots: usize,
+    /// Whether tests wait to start, so that no step may take long. A listing has time.
+    pub is_hurried: bool,
+}
+
+/// The tests of a run, in the order of their starts.
+pub struct OrderedCases {
+    tree: Arc<Products>,
+    cases: Arc<dyn Cases>,
+    facts: OrderFacts,
+    /// Whether entries are sorted at all. This and their order are decided only once, so that
+    /// whoever lists them again gets the same order.
+    is_sorted: OnceLock<bool>,
+    /// The entries that were found in time, and whether these are all.
+    first: OnceLock<(Vec<Entry>, bool)>,
+    rest: OnceLock<Vec<Entry>>,
+}
+
+/// An entry with what decides its place.
+#[derive(Clone, Copy, Debug)]
+struct Candidate {
+    entry: Entry,
+    length: Duration,
+    /// How much the test has in common with the change; 0 unless it is among the related tests.
+    score: f32,
+}
+
+/// The file of a test, which all its variants share.
+struct TestFile {
+    /// Any one of the entries that are made from the file.
+    id: CaseId,
+    /// The test's name without its suite.
+    name: String,
+    is_changed: bool,
+    /// When the file was last written, in seconds since 1970.
+    written: Option<u64>,
+}
+
+impl OrderedCases {
+    /// Orders `cases`, which are some or all of the tests of `tree`.
+    pub fn new(tree: Arc<Products>, cases: Arc<dyn Cases>, facts: OrderFacts) -> Self {
+        Self {
+            tree,
+            cases,
+            facts,
+            is_sorted: OnceLock::new(),
+            first: OnceLock::new(),
+            rest: OnceLock::new(),
+        }
+    }
+
+    /// Whether any order is better than that in which the tests are found.
+    fn knows_anything(&self) -> bool {
+        let OrderFacts { known, change, .. } = &self.facts;
+        let timeout = self.limit(HISTORY_TIMEOUT);
+        let has_history = |known: &KnownResults| known.wait(timeout) && !known.is_empty();
+        known.as_ref().is_some_and(has_history)
+            || change.as_ref().is_some_and(|change| !change.is_empty())
+    }
+
+    /// Returns the time for a step that may take `in_a_run`.
+    fn limit(&self, in_a_run: Duration) -> Duration {
+        if self.facts.is_hurried {
+            in_a_run
+        } else {
+            Duration::from_secs(3600)
+        }
+    }
+
+    /// Returns the entries that are found in time, and whether these are all.
+    fn find_first(&self) -> (Vec<Entry>, bool) {
+        let deadline = Instant::now() + self.limit(LISTING_TIMEOUT);
+        let mut found = Vec::new();
+        for entry in self.cases.entries() {
+            found.push(entry);
+            if Instant::now() > deadline {
+                log::info!(
+                    "only the first {} tests were listed in time to be sorted",
+                    found.len()
+                );
+                return (self.sorted(found), false);
+            }
+        }
+        (self.sorted(found), true)
+    }
+
+    fn sorted(&self, entries: Vec<Entry>) -> Vec<Entry> {
+        let known = self.facts.known.as_ref();
+        let candidate = |entry: Entry| Candidate {
+            entry,
+            length: known
+                .and_then(|known| known.expected(entry.history_key))
+                .unwrap_or(if entry.slow {
+                    SLOW_LENGTH
+                } else {
+                    UNKNOWN_LENGTH
+                }),
+            score: 0.0,
+        };
+        let mut candidates: Vec<_> = entries.into_iter().map(candidate).collect();
+        if let Some(change) = &self.facts.change {
+            self.find_likely(&mut candidates, change);
+        }
+        arrange(candidates, self.facts.slots)
+    }
+
+    /// Gives the likely failures their priorities and scores.
+    fn find_likely(&self, candidates: &mut [Candidate], change: &Change) {
+        // The variants of a test are listed together.
+        let mut files: Vec<TestFile> = Vec::new();
+        let mut file_of = Vec::new();
+        for Candidate { entry, .. } in &*candidates {
+            let name = self.cases.name(entry.id).name;
+            if files.last().is_none_or(|last| last.name != name) {
+                let path = self.cases.source_file(entry.id);
+                files.push(TestFile {
+                    id: entry.id,
+                    name,
+                    is_changed: path.as_ref().is_some_and(|path| change.has_file(path)),
+                    written: path.as_deref().and_then(time_of_writing),
+                });
+            }
+            file_of.push(files.len() - 1);
+        }
+        let scores = self.scores(&files, change);
+        // If the history lacks most tests, as after a run of a few, that does not make them new.
+        let unknown = candidates
+            .iter()
+            .filter(|candidate| self.last_result(&candidate.entry).is_none());
+        let may_be_new = 2 * unknown.count() <= candidates.len();
+        for (candidate, file) in candidates.iter_mut().zip(file_of) {
+            candidate.score = scores[file];
+            let related = (candidate.score > 0.0).then_some(Priority::Related);
+            candidate.entry.priority = self
+                .priority(&candidate.entry, &files[file], may_be_new)
+                .or(related);
+        }
+    }
+
+    fn last_result(&self, entry: &Entry) -> Option<LastResult> {
+        self.facts.known.as_ref()?.last(entry.history_key)
+    }
+
+    /// Returns what the history and the list of changed files say about a test.
+    fn priority(&self, entry: &Entry, file: &TestFile, may_be_new: bool) -> Option<Priority> {
+        match self.last_result(entry) {
+            Some(last) if last.has_failed => Some(Priority::Failed),
+            Some(last) if file.written > Some(last.time) => Some(Priority::Edited),
+            _ if file.is_changed => Some(Priority::Edited),
+            None if may_be_new => Some(Priority::New),
+            _ => None,
+        }
+    }
+
+    /// Returns the score of each file.
+    fn scores(&self, files: &[TestFile], change: &Change) -> Vec<f32> {
+        if change.words.is_empty() {
+            return vec![0.0; files.len()];
+        }
+        let deadline = Instant::now() + self.limit(READING_TIMEOUT);
+        let mut search = WordSearch::new(change);
+        for file in files {
+            let mut text = None;
+            if Instant::now() < deadline {
+                text = self.tree.distinctive_source(file.id);
+            }
+            search.add(&file.name, text.as_deref());
+        }
+        search.scores()
+    }
+}
+
+impl Cases for OrderedCases {
+    fn entries(&self) -> Box<dyn Iterator<Item = Entry> + Send + '_> {
+        // Tests that run several times keep their rounds, of which there may be no end.
+        let is_sorted = || !self.tree.repeats().is_several() && self.knows_anything();
+        if !self.is_sorted.get_or_init(is_sorted) {
+            return self.cases.entries();
+        }
+        let (first, is_all) = self.first.get_or_init(|| self.find_first());
+        if *is_all {
+            return Box::new(first.iter().copied());
+        }
+        let find_rest = || self.sorted(self.cases.entries().skip(first.len()).collect());
+        let rest = std::iter::once_with(move || self.rest.get_or_init(find_rest)).flatten();
+        Box::new(first.iter().chain(rest).copied())
+    }
+
+    fn case(&self, id: CaseId) -> Result<TestCase, Box<Unrunnable>> {
+        self.cases.case(id)
+    }
+
+    fn name(&self, id: CaseId) -> TestName {
+        self.cases.name(id)
+    }
+
+    fn source_file(&self, id: CaseId) -> Option<PathBuf> {
+        self.cases.source_file(id)
+    }
+
+    fn skipped(&self) -> u64 {
+        self.cases.skipped()
+    }
+
+    fn skipped_tests(&self) -> Box<dyn Iterator<Item = SkippedTest> + Send + '_> {
+        self.cases.skipped_tests()
+    }
+}
+
+fn time_of_writing(file: &Path) -> Option<u64> {
+    let written = file.metadata().ok()?.modified().ok()?;
+    Some(written.duration_since(UNIX_EPOCH).ok()?.as_secs())
+}
+
+/// Sorts tests into the order of their starts.
+///
+/// Likely failures are mostly short, so the longest tests would start late and make the run longer.
+/// To prevent that, the function follows the work that starts before them, and moves each long test
+/// up to the last place from which it still ends in time. One slot always stays free of them.
+fn arrange(mut candidates: Vec<Candidate>, slots: usize) -> Vec<Entry> {
+    candidates.sort_by_key(
+        |Candidate {
+             entry,
+             length,
+             score,
+         }| {
+            let class = match entry.priority {
+                Some(Priority::Failed) => 0,
+                Some(Priority::New | Priority::Edited) => 1,
+                _ => 2,
+            };
+            // The bits of a float that is not negative are in the order of its values.
+            (
+                class,
+                !is_constrained(entry),
+                Reverse(score.to_bits()),
+                Reverse(*length),
+            )
+        },
+    );
+    let per_slot = |length: Duration| length.as_secs_f64() / slots.max(1) as f64;
+    let ideal_time = per_slot(candidates.iter().map(|candidate| candidate.length).sum());
+    let mut longest: Vec<usize> = (0..candidates.len()).collect();
+    longest.retain(|&index| !is_constrained(&candidates[index].entry));
+    longest.sort_by_key(|&index| Reverse(candidates[index].length));
+    longest.truncate(slots.saturating_sub(1));
+    let mut longest = VecDeque::from(longest);
+
+    let mut order = Vec::new();
+    let mut is_placed = vec![false; candidates.len()];
+    let mut elapsed = 0.0;
+    for (index, candidate) in candidates.iter().enumerate() {
+        let may_be_passed = candidate
+            .entry
+            .priority
+            .is_some_and(|priority| priority != Priority::Failed);
+        while may_be_passed
+            && let Some(&long) = longest.front()
+            && elapsed + candidates[long].length.as_secs_f64() > IDEAL_SHARE * ideal_time
+        {
+            longest.pop_front();
+            if long > index {
+                let Candidate {
+                    mut entry, length, ..
+                } = candidates[long];
+                entry.priority.get_or_insert(Priority::Long);
+                order.push(entry);
+                is_placed[long] = true;
+                elapsed += per_slot(length);
+            }
+        }
+        if !is_placed[index] {
+            order.push(candidate.entry);
+            elapsed += per_slot(candidate.length);
+        }
+    }
+    order
+}
+
+/// Whether only few such tests run at a time. The scheduler starts them as soon as it can.
+fn is_constrained(entry: &Entry) -> bool {
+    entry.heavy || entry.serial || entry.group.is_some()
+}
+
+/// Scores tests by the words that they share with a change, as search engines do (BM25 without
+/// term frequencies): a word counts more the fewer tests have it, and less in a longer test.
+struct WordSearch<'a> {
+    /// For each word of the change, its weight and the numbers of the tests that have it.
+    words: HashMap<&'a [u8], (f32, Vec<usize>)>,
+    /// The number of words in each test; `None` if its text was not read.
+    lengths: Vec<Option<usize>>,
+}
+
+impl<'a> WordSearch<'a> {
+    fn new(change: &'a Change) -> Self {
+        let words = change.words.iter();
+        Self {
+            words: words
+                .map(|(word, weight)| (&word[..], (*weight, Vec::new())))
+                .collect(),
+            lengths: Vec::new(),
+        }
+    }
+
+    /// Adds the next test.
+    fn add(&mut self, name: &str, text: Option<&[u8]>) {
+        let test = self.lengths.len();
+        let start = text.map_or(&[][..], |text| &text[..text.len().min(MAX_TEXT)]);
+        // Comments are mostly the licence, but V8's flags say much about a test.
+        let is_code = |line: &&[u8]| !line.starts_with(b"//") || line.starts_with(b"// Flags");
+        let code = start.split(|byte| *byte == b'\n').filter(is_code);
+        let mut length = 0;
+        let mut small = Vec::new();
+        for word in code.chain([name.as_bytes()]).flat_map(words) {
+            length += 1;
+            small.clear();
+            small.extend(word.iter().map(u8::to_ascii_lowercase));
+            if let Some((_, tests)) = self.words.get_mut(&small[..])
+                && tests.last() != Some(&test)
+            {
+                tests.push(test);
+            }
+        }
+        self.lengths.push(text.map(|_| length));
+    }
+
+    /// Returns the score of each test; 0 for all but the best ones.
+    fn scores(self) -> Vec<f32> {
+        let count = self.lengths.len();
+        let mut scores = vec![0.0; count];
+        // Sums of floats depend on their order, which must not differ between runs.
+        let mut words = Vec::from_iter(self.words);
+        words.sort_by_key(|(word, _)| *word);
+        for (_, (weight, tests)) in words {
+            if tests.len() <= count / 2 {
+                let rarity = (count as f32 / tests.len() as f32).ln();
+                for test in tests {
+                    scores[test] += weight * rarity;
+                }
+            }
+        }
+        let read = || self.lengths.iter().flatten();
+        let mean = (read().sum::<usize>() as f32 / read().count() as f32).max(1.0);
+        for (score, length) in scores.iter_mut().zip(&self.lengths) {
+            if let Some(length) = length {
+                *score /= 0.25 + 0.75 * *length as f32 / mean;
+            }
+        }
+        let mut ranking: Vec<usize> = (0..count).collect();
+        ranking.sort_by_key(|&test| Reverse(scores[test].to_bits()));
+        for &test in &ranking[count.div_ceil(RELATED_ONE_IN)..] {
+            scores[test] = 0.0;
+        }
+        scores
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flotilla_scheduler::fake;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// Returns the numbers of tests with these priorities and seconds, in the order of their starts.
+    fn order(tests: &[(Option<Priority>, u64)], slots: usize) -> Vec<u64> {
+        let candidate = |(number, &(priority, seconds))| Candidate {
+            entry: Entry {
+                priority,
+                ..fake::entry(number)
+            },
+            length: Duration::from_secs(seconds),
+            score: if priority == Some(Priority::Related) {
+                1.0
+            } else {
+                0.0
+            },
+        };
+        let entries = arrange((0..).zip(tests).map(candidate).collect(), slots);
+        entries.iter().map(|entry| entry.id.0).collect()
+    }
+
+    const FAILED: Option<Priority> = Some(Priority::Failed);
+    const EDITED: Option<Priority> = Some(Priority::Edited);
+    const RELATED: Option<Priority> = Some(Priority::Related);
+    /// A short test, a long one, and a short one of each kind of likely failure.
+    const ONE_OF_EACH: [(Option<Priority>, u64); 5] = [
+        (None, 1),
+        (None, 90),
+        (RELATED, 1),
+        (EDITED, 1),
+        (FAILED, 1),
+    ];
+
+    #[test]
+    fn with_one_slot_likely_failures_come_before_any_long_test() {
+        assert_eq!(order(&ONE_OF_EACH, 1), [4, 3, 2, 1, 0]);
+    }
+
+    #[test]
+    fn a_test_that_decides_the_end_passes_all_but_earlier_failures() {
+        assert_eq!(order(&ONE_OF_EACH, 2), [4, 1, 3, 2, 0]);
+    }
+
+    #[test]
+    fn a_long_test_waits_as_long_as_it_can() {
+        let mut tests = vec![(None, 20)];
+        tests.extend([(RELATED, 1); 80]);
+        // The ideal run takes 50 s, so the long test must start after 20 s, in which 40 others run.
+        assert_eq!(
+            order(&tests, 2).iter().position(|&test| test == 0),
+            Some(41)
+        );
+    }
+
+    #[test]
+    fn a_rare_word_counts_more_than_a_common_one_and_more_in_a_short_test() {
+        let mut change = Change::default();
+        change.words = [(b"rare".into(), 1.0), (b"common".into(), 1.0)].into();
+        let mut search = WordSearch::new(&change);
+        let mut texts = vec![
+            "common",
+            "rare and many more words",
+            "Rare()",
+            "// rare",
+            "common",
+            "common",
+        ];
+        texts.extend(["other"; 6]);
+        for text in texts {
+            search.add("t", Some(text.as_bytes()));
+        }
+        let scores = search.scores();
+        assert!(scores[2] > scores[0] && scores[0] > scores[1], "{scores:?}");
+        assert_eq!(scores.iter().filter(|score| **score > 0.0).count(), 3);
+    }
+
+    proptest! {
+        #[test]
+        fn every_test_starts_once(
+            tests in prop::collection::vec((prop::sample::select(&[None, FAILED, EDITED, RELATED][..]), 0..50_u64), 0..30),
+            slots in 0..9_usize,
+        ) {
+            let mut found = order(&tests, slots);
+            found.sort_unstable();
+            prop_assert_eq!(found, Vec::from_iter(0..tests.len() as u64));
+        }
+    }
+}

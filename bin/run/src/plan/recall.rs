@@ -1,0 +1,142 @@
+//! Asks the history, git and a list of tests what a selection needs to know.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use flotilla_messages::history_key;
+use flotilla_report::record::{RecordStore, RunRef};
+use flotilla_suites::{
+    ChangedFiles, FilterFacts, Options, TestFilter, TestProperty, TreeFeatures, Wanted,
+};
+
+use super::error::PlanError;
+use super::git::Git;
+use super::rerun;
+use super::setup::{Intent, TreeSetup};
+use crate::history;
+use crate::request::{LastRun, Recalled, Request, Selection, TestList};
+use crate::tree::left_out;
+
+/// Returns what the history, git and the list of tests say now, unless the request has their answers already.
+///
+/// A run changes these answers. So a caller that runs the same tests again puts them into [`Selection::recalled`].
+///
+/// # Errors
+/// One of them cannot be read, or does not know what it is asked.
+pub fn recall(request: &Request) -> Result<Arc<Recalled>, PlanError> {
+    recall_in(&TreeSetup::for_tests(request, Intent::List)?, request)
+}
+
+pub(super) fn recall_in(setup: &TreeSetup, request: &Request) -> Result<Arc<Recalled>, PlanError> {
+    let selection = &request.selection;
+    if let Some(recalled) = &selection.recalled {
+        return Ok(Arc::clone(recalled));
+    }
+    let mut recalled = Recalled::default();
+    if let Some(path) = &selection.test_list {
+        recalled.list = Some(TestList::read(path, selection.tests.is_empty())?);
+    }
+    for text in &selection.filters {
+        recalled.filters.push(text.parse()?);
+    }
+    recalled.facts = Arc::new(facts(&recalled.filters, setup, request)?);
+    if let Some(run) = &selection.rerun_failed {
+        // A misspelt suite has no failures, which must not pass for success.
+        Wanted::check_suites(&Options {
+            tests: selectors(selection, &recalled),
+            ..setup.options.clone()
+        })?;
+        recalled.rerun = Some(match run {
+            Some(run) => recorded_run(run, setup, request)?,
+            None => last_run(setup, request)?,
+        });
+    }
+    if selection.flaky_from_history && TreeFeatures::at(&setup.root).marks_flaky_tests {
+        recalled.flaky = flaky_names(setup, request)?;
+    }
+    Ok(Arc::new(recalled))
+}
+
+/// Returns TESTS and the tests of the list, as the tree is asked for them.
+pub(super) fn selectors(selection: &Selection, recalled: &Recalled) -> Vec<String> {
+    let listed = recalled.list.iter().flat_map(|list| &list.tests);
+    let typed = selection
+        .tests
+        .iter()
+        .chain(listed.map(|(_line, test)| test));
+    typed.map(|test| Selection::selector(test)).collect()
+}
+
+/// Finds out what the filters ask about tests that the tree does not know.
+fn facts(
+    filters: &[TestFilter],
+    setup: &TreeSetup,
+    request: &Request,
+) -> Result<FilterFacts, PlanError> {
+    let git = Git::new(&setup.root, request);
+    let mut changed = HashMap::new();
+    let mut asks_history = false;
+    for filter in filters {
+        for (predicate, _) in filter.expr.predicates() {
+            match &predicate.property {
+                TestProperty::Changed(revision) if !changed.contains_key(revision) => {
+                    let files = git.changed_files(&left_out::test_root(&request.subject), revision);
+                    let files = files.map_err(|error| {
+                        filter.error(predicate.at, error.to_string(), Vec::new())
+                    })?;
+                    changed.insert(revision.clone(), ChangedFiles::new(files));
+                }
+                TestProperty::FailedLast => asks_history = true,
+                _ => {}
+            }
+        }
+    }
+    let mut facts = FilterFacts {
+        changed,
+        ..FilterFacts::default()
+    };
+    if asks_history {
+        let last = last_run(setup, request)?;
+        facts.failed = last.failed.iter().map(|id| history_key(id)).collect();
+    }
+    Ok(facts)
+}
+
+/// Returns the tests that failed, were flaky or did not run the last time in the configuration of the request.
+fn last_run(setup: &TreeSetup, request: &Request) -> Result<LastRun, PlanError> {
+    let descriptions = setup.describe()?;
+    if request.policy.no_history {
+        return Err(PlanError::NoHistory);
+    }
+    let configuration = history::configuration(&descriptions, request);
+    let mut others = Vec::new();
+    if let Some(path) = history::place(&descriptions, &setup.root, request) {
+        if let Some(last) = history::last_run(&path, &configuration)? {
+            return Ok(last);
+        }
+        others = history::configurations(&path)?;
+    }
+    Err(PlanError::NoRuns {
+        configuration,
+        others,
+    })
+}
+
+fn recorded_run(run: &RunRef, setup: &TreeSetup, request: &Request) -> Result<LastRun, PlanError> {
+    let history = setup.history_file(request)?.ok_or(PlanError::NoRecords)?;
+    rerun::failed_in(RecordStore::beside(&history).open(run)?)
+}
+
+fn flaky_names(setup: &TreeSetup, request: &Request) -> Result<Vec<String>, PlanError> {
+    if request.policy.no_history {
+        return Err(PlanError::NoFlakyHistory);
+    }
+    let descriptions = setup.describe()?;
+    let Some(path) = history::place(&descriptions, &setup.root, request) else {
+        return Ok(Vec::new());
+    };
+    Ok(history::flaky_names(
+        &path,
+        &history::configuration(&descriptions, request),
+    )?)
+}

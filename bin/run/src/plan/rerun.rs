@@ -1,0 +1,275 @@
+//! `--rerun-failed`: running only the tests that failed before.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use flotilla_messages::{
+    CaseId, Cases, Entry, EventKind, SkippedTest, TestCase, TestName, Unrunnable, history_key,
+};
+use flotilla_report::Console;
+use flotilla_report::record::RunReader;
+use flotilla_suites::Products;
+
+use super::error::PlanError;
+use crate::request::{IdParts, LastRun};
+
+/// Some of a run's tests.
+pub struct SelectedCases {
+    /// All tests.
+    pub cases: Arc<dyn Cases>,
+    /// Tells which of them run.
+    pub runs: Box<dyn Fn(&Entry) -> bool + Send + Sync>,
+}
+
+impl Cases for SelectedCases {
+    fn entries(&self) -> Box<dyn Iterator<Item = Entry> + Send + '_> {
+        Box::new(self.cases.entries().filter(|entry| (self.runs)(entry)))
+    }
+
+    fn case(&self, id: CaseId) -> Result<TestCase, Box<Unrunnable>> {
+        self.cases.case(id)
+    }
+
+    fn name(&self, id: CaseId) -> TestName {
+        self.cases.name(id)
+    }
+
+    fn source_file(&self, id: CaseId) -> Option<PathBuf> {
+        self.cases.source_file(id)
+    }
+
+    fn skipped(&self) -> u64 {
+        self.cases.skipped()
+    }
+
+    fn skipped_tests(&self) -> Box<dyn Iterator<Item = SkippedTest> + Send + '_> {
+        self.cases.skipped_tests()
+    }
+}
+
+/// Returns those of these tests that failed, were flaky or did not run the last time, and says how many there are if
+/// it `is_told`; `None` if there are none. If the cases are all tests of a tree (`whole`), failed tests that are not among them are named.
+pub fn only_last(
+    cases: Arc<dyn Cases>,
+    last: &LastRun,
+    whole: Option<&Products>,
+    is_told: bool,
+) -> Option<Arc<dyn Cases>> {
+    let present: HashSet<u64> = cases.entries().map(|entry| entry.history_key).collect();
+    let is_present = |id: &&String| present.contains(&history_key(id));
+    if is_told && let Some(tree) = whole {
+        warn_of_missing(
+            last.failed
+                .iter()
+                .filter(|id| !is_present(id))
+                .map(|id| IdParts::new(id))
+                .collect(),
+            tree,
+        );
+    }
+    let count = |ids: &[String]| ids.iter().filter(is_present).count();
+    let when = if last.is_recorded {
+        "in that run"
+    } else {
+        "last time"
+    };
+    let line = rerunning(count(&last.failed), count(&last.unrun), when)?;
+    if is_told {
+        Console::monochrome().line(&line);
+    }
+    let keys = last.keys();
+    let runs = move |entry: &Entry| keys.contains(&entry.history_key);
+    Some(Arc::new(SelectedCases {
+        cases,
+        runs: Box::new(runs),
+    }))
+}
+
+/// Says why these failed tests do not run again.
+fn warn_of_missing(missing: Vec<IdParts<'_>>, tree: &Products) {
+    if missing.is_empty() {
+        return;
+    }
+    let paths: HashSet<String> = tree
+        .trees()
+        .flat_map(flotilla_suites::Tree::selected_names)
+        .collect();
+    let selected = tree
+        .descriptions()
+        .into_iter()
+        .next()
+        .map(|build| build.variants)
+        .unwrap_or_default();
+    let (unselected, gone): (Vec<_>, Vec<_>) = missing.into_iter().partition(|name| {
+        paths.contains(name.path)
+            && !name.variant.is_empty()
+            && !selected.contains(&name.plain_variant())
+    });
+    for path in gone.iter().map(|name| name.path).collect::<BTreeSet<_>>() {
+        notice!("runner: warning: {path} failed last time, but is no longer among the tests");
+    }
+    let needed: BTreeSet<String> = unselected.iter().map(IdParts::plain_variant).collect();
+    let all = selected
+        .into_iter()
+        .chain(needed)
+        .collect::<Vec<_>>()
+        .join(",");
+    for name in unselected {
+        notice!(
+            "runner: warning: {} ({}) failed last time, but its variant is not selected: add --variants {all}",
+            name.path,
+            name.variation()
+        );
+    }
+}
+
+/// Gives the tests of a recorded run the ids that they have in this tree: an id depends on which variants are selected.
+/// Those of the history stay as they are, since only a result under the same id clears a failure there.
+pub fn in_tree(last: &LastRun, tree: &Products) -> LastRun {
+    if !last.is_recorded {
+        return last.clone();
+    }
+    let ids: Vec<String> = tree
+        .listing()
+        .filter_map(|listed| tree.stable_id(listed.id))
+        .collect();
+    let exact: HashSet<&String> = ids.iter().collect();
+    let by_name: BTreeMap<IdParts<'_>, &String> =
+        ids.iter().map(|id| (IdParts::new(id), id)).collect();
+    let current = |id: &String| {
+        exact
+            .get(id)
+            .or_else(|| by_name.get(&IdParts::new(id)))
+            .map_or_else(|| id.clone(), |id| (*id).clone())
+    };
+    let was_under_way = |id: &&String| {
+        let name = IdParts::new(id);
+        last.unfinished
+            .contains(&(name.path.to_owned(), name.plain_variant()))
+    };
+    let failed: BTreeSet<String> = last.failed.iter().map(current).collect();
+    let unrun: BTreeSet<String> = last
+        .unrun
+        .iter()
+        .chain(ids.iter().filter(was_under_way))
+        .map(current)
+        .collect();
+    LastRun {
+        unrun: Vec::from_iter(&unrun - &failed),
+        failed: Vec::from_iter(failed),
+        is_recorded: true,
+        ..LastRun::default()
+    }
+}
+
+/// Returns the tests that failed, were flaky or did not run in a recorded run.
+///
+/// # Errors
+/// The log cannot be read, the run is still running, or it would wrongly seem to have left nothing to do.
+pub fn failed_in(mut reader: RunReader) -> Result<LastRun, PlanError> {
+    let cases = reader.cases();
+    // Tests that ran several times have one identity.
+    let mut failed = BTreeSet::new();
+    let mut unrun = BTreeSet::new();
+    let mut names_all = false;
+    let mut under_way = BTreeSet::new();
+    for event in reader.by_ref() {
+        match event?.kind {
+            EventKind::Placed(placement) => {
+                under_way.insert(placement.test);
+            }
+            EventKind::Started { test, .. } => {
+                under_way.insert(test);
+            }
+            EventKind::Finished(report) | EventKind::Rerun(report) => {
+                under_way.remove(&report.test);
+                if !report.as_expected || report.flaky() {
+                    failed.insert(report.id);
+                }
+            }
+            EventKind::RunFinished(end) => {
+                // The last lines give ids to the tests that did not run. What remains is known only by name.
+                under_way.retain(|test| cases.stable_id(*test).is_none());
+                unrun.extend(end.not_run.iter().filter_map(|test| cases.stable_id(*test)));
+                names_all =
+                    end.summary.listing_complete && end.summary.not_run == end.not_run.len() as u64;
+            }
+            _ => {}
+        }
+    }
+    reader.check_ended()?;
+    let unfinished = under_way
+        .into_iter()
+        .map(|test| cases.name(test))
+        .map(|name| (name.path(), name.variant));
+    let last = LastRun {
+        unrun: Vec::from_iter(unrun),
+        failed: Vec::from_iter(failed),
+        unfinished: unfinished.collect(),
+        is_recorded: true,
+    };
+    if !names_all {
+        if last.is_empty() {
+            return Err(PlanError::UnknownRest(reader.name()));
+        }
+        notice!(
+            "runner: warning: {} ended early, and does not name all tests that did not run",
+            reader.name()
+        );
+    }
+    Ok(last)
+}
+
+/// Says what `--rerun-failed` runs; `None` if that is nothing. `when` names the earlier run, such as "last time".
+fn rerunning(failed: usize, unrun: usize, when: &str) -> Option<String> {
+    let again = match failed {
+        0 => None,
+        1 => Some(format!("Rerunning 1 test that failed or was flaky {when}")),
+        _ => Some(format!(
+            "Rerunning {failed} tests that failed or were flaky {when}"
+        )),
+    };
+    match (again, unrun) {
+        (None, 0) => None,
+        (Some(again), 0) => Some(format!("{again}.")),
+        (Some(again), _) => Some(format!("{again}, and {unrun} that did not run.")),
+        (None, 1) => Some(format!("Running 1 test that did not run {when}.")),
+        (None, _) => Some(format!("Running {unrun} tests that did not run {when}.")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_message_of_a_rerun_has_the_counts() {
+        for (failed, unrun, expected) in [
+            (1, 0, "Rerunning 1 test that failed or was flaky last time."),
+            (
+                3,
+                0,
+                "Rerunning 3 tests that failed or were flaky last time.",
+            ),
+            (
+                1,
+                1,
+                "Rerunning 1 test that failed or was flaky last time, and 1 that did not run.",
+            ),
+            (
+                2,
+                9,
+                "Rerunning 2 tests that failed or were flaky last time, and 9 that did not run.",
+            ),
+            (0, 1, "Running 1 test that did not run last time."),
+            (0, 9, "Running 9 tests that did not run last time."),
+        ] {
+            assert_eq!(
+                rerunning(failed, unrun, "last time").as_deref(),
+                Some(expected)
+            );
+        }
+        assert_eq!(rerunning(0, 0, "last time"), None);
+    }
+}

@@ -1,0 +1,315 @@
+//! Turns a request into the options with which `flotilla-suites` opens the tree.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use flotilla_execution::listing::ListProcesses;
+use flotilla_messages::untrusted::{LONG, untrusted_text};
+use flotilla_messages::{ListCommand, ListOutput, ListRunner, StartError, shell_words};
+use flotilla_os::ReadRoot;
+use flotilla_os::process::Launcher;
+use flotilla_suites::{
+    Description, FlakyTests, Listings, NodeOptions, Options, Products, Repeats, Shell, Tree,
+    TreeFeatures, Warming,
+};
+
+use super::error::PlanError;
+use crate::helper_commands::reaper_command;
+use crate::history;
+use crate::linux::{SandboxedCommands, home_with_key};
+use crate::request::{BUILTIN, Order, Request, SANITIZER_OPTIONS, Warm};
+use crate::tree::builds::{self, Choice};
+use crate::tree::root::TreeRoot;
+use crate::tree::{environment, preparation};
+
+/// The percentage of warm passes that run again in a process of their own, by default.
+const CHECKED_PERCENT: f64 = 1.0;
+
+/// What is done with the selected tests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Intent {
+    /// They run.
+    Run,
+    /// They are selected and checked as for a run, but nothing is prepared for one.
+    Check,
+    /// None runs, but the machines are asked whether they could run them.
+    Inspect,
+    /// They are only shown, so they need no engine.
+    List,
+}
+
+/// A tree that is ready to be opened. Its options name no tests yet.
+pub struct TreeSetup {
+    /// The root.
+    pub root: TreeRoot,
+    /// The options that all builds share.
+    pub options: Options,
+    /// The builds.
+    choices: Vec<Choice>,
+}
+
+impl TreeSetup {
+    /// Prepares to look at the builds and the names of tests. No command that lists tests can run.
+    ///
+    /// # Errors
+    /// The root cannot be opened, or the builds cannot be chosen.
+    pub fn new(request: &Request) -> Result<Self, PlanError> {
+        let path = &request.subject.root;
+        let home = home_with_key(request.machines.home.clone(), path);
+        let root =
+            TreeRoot::new(request, home).map_err(|source| PlanError::Root(path.clone(), source))?;
+        Ok(Self {
+            options: options(request, &root),
+            choices: builds::choose(&request.subject.builds, path)?,
+            root,
+        })
+    }
+
+    /// Prepares to make the commands of tests.
+    ///
+    /// # Errors
+    /// As for [`Self::new`], or the machine lacks what an option needs.
+    pub fn for_tests(request: &Request, intent: Intent) -> Result<Self, PlanError> {
+        let Request {
+            subject,
+            invocation,
+            ..
+        } = request;
+        let mut setup = Self::new(request)?;
+        let options = &mut setup.options;
+        options.command_prefix = preparation::command_prefix(invocation, &subject.root)?;
+        if let Some(dir) = &invocation.sancov_dir {
+            options.coverage_dir = Some(preparation::coverage_dir(dir)?);
+        }
+        options.untrusted = subject.untrusted_tree && !subject.is_sandbox_of_user;
+        options.lists = intent == Intent::List;
+        let commands = ListCommands {
+            processes: list_processes(request, &setup.root),
+            announced: request.outputs.is_verbose(),
+            refused: options.untrusted && matches!(intent, Intent::List | Intent::Inspect),
+        };
+        options.listings = Listings {
+            runner: Some(Arc::new(commands)),
+            timeout: request
+                .policy
+                .list_timeout
+                .unwrap_or(options.listings.timeout),
+            end: None,
+        };
+        Ok(setup)
+    }
+
+    /// Describes each build, without reading any suite.
+    ///
+    /// # Errors
+    /// A build cannot be read.
+    pub fn describe(&self) -> Result<Vec<Description>, PlanError> {
+        let mut descriptions = Vec::new();
+        for choice in &self.choices {
+            descriptions.push(Description::read(choice.apply(&self.options))?);
+        }
+        Ok(descriptions)
+    }
+
+    /// Returns the file of the history, if there is a place for one.
+    ///
+    /// # Errors
+    /// A build cannot be read.
+    pub fn history_file(&self, request: &Request) -> Result<Option<PathBuf>, PlanError> {
+        Ok(history::place(&self.describe()?, &self.root, request))
+    }
+
+    /// Opens the tree for each build. Their suites are listed in the background.
+    ///
+    /// # Errors
+    /// The tree cannot be opened for one of them.
+    pub fn open(&self, repeats: Repeats) -> Result<Products, PlanError> {
+        let mut trees = Vec::new();
+        for choice in &self.choices {
+            let options = choice.apply(&self.options);
+            let tree = Tree::open(options.clone());
+            if self.choices.len() == 1 {
+                trees.push(tree?);
+                continue;
+            }
+            let tree =
+                tree.map_err(|source| PlanError::Product(choice.label(), Box::new(source)))?;
+            builds::check(choice, &tree, &options)?;
+            trees.push(tree);
+        }
+        Ok(Products::new(trees, repeats)?)
+    }
+}
+
+/// Returns the options that follow from the request alone.
+fn options(request: &Request, root: &ReadRoot) -> Options {
+    let Request {
+        subject,
+        selection,
+        invocation,
+        environment,
+        ..
+    } = request;
+    let builds = &subject.builds;
+    Options {
+        root: root.clone(),
+        test_root: subject.test_root.clone(),
+        test262: subject.test262.clone(),
+        gtest: subject.gtest.clone(),
+        outdir: builds.outdir.clone().unwrap_or_else(|| "out".into()),
+        arch: builds.arch.clone(),
+        mode: builds.mode.clone(),
+        build_with: builds
+            .made_with
+            .iter()
+            .map(|option| option.replace('-', "_"))
+            .collect(),
+        novfp3: builds.novfp3,
+        shell: match subject.shell.as_deref() {
+            None => Shell::FromTree,
+            Some(BUILTIN) => Shell::Builtin,
+            Some(path) => Shell::Path(path.into()),
+        },
+        shell_dir: subject.shell_dir.clone(),
+        host: subject.host.clone(),
+        expectations: subject.expectations.clone(),
+        skip_lists: subject.skip_list.clone(),
+
+        may_be_part: selection.may_be_part,
+        variants: selection.variants.clone(),
+        slow_tests: selection.slow_tests,
+        pass_fail_tests: selection.pass_fail_tests,
+        run_skipped: selection.run_skipped,
+        slow_simulator_tests: selection.slow_simulator_tests,
+        features: selection.features.clone(),
+
+        extra_flags: invocation.extra_flags.clone(),
+        random_seed: match invocation.random_seed {
+            None | Some(0) => random_seed().into(),
+            Some(seed) => seed.into(),
+        },
+        timeout: invocation.timeout,
+        framework: invocation.framework,
+        no_harness: invocation.no_harness,
+        isolates: invocation.isolates,
+        gc_stress: invocation.gc_stress,
+        random_gc_stress: invocation.random_gc_stress,
+        warm: invocation.warm.map(warming),
+        node: node_options(request),
+
+        no_sorting: request.policy.order == Order::Listed,
+        cache: request.cache_directory().map(PathBuf::from),
+        here: environment.here.clone(),
+        lang: environment
+            .variable("LANG")
+            .and_then(|lang| lang.to_str())
+            .map(String::from),
+        sanitizer_options: sanitizer_options(request),
+        ..Options::default()
+    }
+}
+
+fn warming(warm: Warm) -> Warming {
+    Warming::new(
+        warm.tests,
+        warm.checked_percent.unwrap_or(CHECKED_PERCENT) / 100.0,
+    )
+}
+
+/// Returns the options for a checkout of Node.js. Other trees get their defaults.
+fn node_options(request: &Request) -> NodeOptions {
+    let Request {
+        subject,
+        selection,
+        invocation,
+        ..
+    } = request;
+    let of_any_tree = NodeOptions {
+        skip_tests: selection.skipped_texts(),
+        by_module: !request.outputs.files.conformance.is_empty(),
+        ..NodeOptions::default()
+    };
+    if !TreeFeatures::at(&subject.root).takes_node_options {
+        return of_any_tree;
+    }
+    NodeOptions {
+        args: invocation.node_args.clone(),
+        special_command: invocation.special_command.clone(),
+        expect_fail: invocation.expect_fail,
+        worker: invocation.worker,
+        check_deopts: invocation.check_deopts,
+        abort_on_timeout: invocation.abort_on_timeout,
+        temp_dir: invocation.temp_dir.clone(),
+        build_type: subject.builds.build_type.clone(),
+        flaky_tests: match selection.flaky_tests {
+            Some(mode) => mode,
+            // Without a mode, the mark would change nothing.
+            None if selection.flaky_from_history => FlakyTests::KeepRetrying,
+            None => FlakyTests::Run,
+        },
+        has_asan_variable: request
+            .environment
+            .variable("ASAN")
+            .is_some_and(|value| !value.is_empty()),
+        ..of_any_tree
+    }
+}
+
+fn sanitizer_options(request: &Request) -> BTreeMap<String, String> {
+    let mut options = BTreeMap::new();
+    for name in SANITIZER_OPTIONS {
+        if let Some(value) = request.environment.text(name) {
+            options.insert(name.to_owned(), value.to_owned());
+        }
+    }
+    options
+}
+
+/// Returns a seed for a whole run, never 0. The standard library's hasher is seeded by the system.
+pub(super) fn random_seed() -> i32 {
+    use std::hash::{BuildHasher, Hasher};
+    let random = std::hash::RandomState::new().build_hasher().finish();
+    match (random >> 32) as i32 {
+        0 => 1,
+        seed => seed,
+    }
+}
+
+/// Returns what runs commands that list tests: the sandbox, or else the environment of tests with a reaper.
+fn list_processes(request: &Request, root: &TreeRoot) -> Box<dyn ListRunner> {
+    if request.subject.sandbox {
+        return Box::new(SandboxedCommands::new(root, request));
+    }
+    let launcher = Launcher::new(ReadRoot::clone(root), environment::for_tests(request, true));
+    // Without a reaper, a warning says what may happen.
+    let reaper = request.environment.program.path().map(reaper_command);
+    Box::new(ListProcesses::new(launcher, reaper.unwrap_or_default()))
+}
+
+/// Runs, announces or refuses commands that list tests.
+#[derive(Debug)]
+struct ListCommands {
+    /// What runs them.
+    processes: Box<dyn ListRunner>,
+    /// Whether each is printed before it runs.
+    announced: bool,
+    /// Whether none may run.
+    refused: bool,
+}
+
+impl ListRunner for ListCommands {
+    fn run(&self, command: &ListCommand) -> Result<ListOutput, StartError> {
+        let shown = untrusted_text(shell_words::words(&command.argv), LONG);
+        if self.refused {
+            return Err(format!(
+                "--untrusted-tree refuses to run {shown}; --sandbox would confine it"
+            )
+            .into());
+        }
+        if self.announced {
+            notice!("runner: running a command to list tests: {shown}");
+        }
+        self.processes.run(command)
+    }
+}

@@ -1,0 +1,332 @@
+//! Writes a request as options again: for the commands that people paste, and for the record.
+
+use std::collections::BTreeMap;
+use std::ffi::{OsStr, OsString};
+use std::num::NonZeroU64;
+use std::path::Path;
+
+use flotilla_messages::{System, shell_words};
+use flotilla_report::Rerun;
+use flotilla_report::record::{RequestForm, RunRef};
+
+use super::option_list::{OptionList, option_words};
+use super::{Invocation, MAX_FAILURES, Machines, NetworkUse, Request, Selection, Subject};
+
+/// The maximum length of the TESTS that a command repeats, in bytes. Without them, it also runs tests that failed in
+/// earlier runs.
+const MAX_TESTS_LEN: usize = 4000;
+
+/// The start of the variables that are settings.
+const SETTINGS_PREFIX: &str = "FLOTILLA_RUNNER__";
+
+/// The settings that stand for values of another one.
+const SHORTHANDS: [&str; 2] = ["no-variants", "exhaustive-variants"];
+
+impl Request {
+    /// Returns the command that runs the failed tests again, in the current directory.
+    pub fn rerun_command(&self) -> Rerun {
+        let here = self.environment.here.as_deref();
+        let mut start = vec![self.typed_program()];
+        start.extend(self.selection.options_of_names().words(here));
+        if self.subject.is_root_named {
+            let mut root = OptionList::default();
+            root.single("root", Some(&self.subject.root));
+            start.extend(root.words(here));
+        }
+        start.extend(self.deciding_words(here));
+        let mut machines = self.given(|request| &request.machines, Machines::options);
+        if self.machines.network == NetworkUse::Off {
+            // These cannot be given together with --no-network.
+            machines.remove(&["peer", "ssh", "slurm", "launch", "remote"]);
+        }
+        start.extend(machines.words(here));
+
+        let tests = &self.selection.tests;
+        let is_exact = tests.iter().map(|test| test.len() + 1).sum::<usize>() <= MAX_TESTS_LEN;
+        let end = rerun_words(if is_exact { tests } else { &[] });
+
+        let unlimited = option_words("max-fail", Some("0".into()));
+        let limit = self
+            .configured
+            .as_ref()
+            .and_then(|configured| configured.policy.max_fail);
+        Rerun {
+            command: self.command(&[&start[..], &end].concat()),
+            unlimited: self.command(&[start, unlimited, end].concat()),
+            is_exact,
+            limit: NonZeroU64::new(limit.unwrap_or(MAX_FAILURES)),
+        }
+    }
+
+    /// Returns the command that does something with one test, in the current directory. `options` say what.
+    pub fn test_command(&self, test: &str, options: &[&str]) -> String {
+        let here = self.environment.here.as_deref();
+        let mut words = vec![self.typed_program(), test.into()];
+        if self.subject.is_root_named {
+            words.extend(option_words("root", Some(self.subject.root.clone().into())));
+        }
+        words.extend(self.deciding_words(here));
+        words.extend(options.iter().map(OsString::from));
+        self.command(&words)
+    }
+
+    /// Returns the words that run tests in the same way from any directory. The names of the tests are to follow.
+    pub fn again_words(&self, program: &Path) -> Vec<OsString> {
+        let mut words = vec![program.into()];
+        words.extend(option_words("root", Some(self.subject.root.clone().into())));
+        words.extend(self.deciding_words(None));
+        words
+    }
+
+    /// Returns the variables that give settings on which results depend. A command needs them, since they may have been
+    /// set for this one process only.
+    pub fn deciding_variables(&self) -> BTreeMap<String, String> {
+        let lists = [
+            self.subject.options(),
+            self.selection.options(),
+            self.invocation.options(),
+        ];
+        let mut variables = BTreeMap::new();
+        let names = lists.iter().flat_map(OptionList::names);
+        for option in names.chain(SHORTHANDS) {
+            let name = format!(
+                "{SETTINGS_PREFIX}{}",
+                option.to_uppercase().replace('-', "_")
+            );
+            if let Some(value) = self.environment.text(&name) {
+                variables.insert(name, value.to_owned());
+            }
+        }
+        variables
+    }
+
+    /// Returns what the record keeps of the request. `tests` are TESTS with those of the list.
+    pub fn form(&self, tests: &[String]) -> RequestForm {
+        let mut subject = self.subject.options_of_sources().values();
+        subject.extend(
+            self.given(|request| &request.subject, Subject::options)
+                .values(),
+        );
+        RequestForm {
+            subject,
+            tests: tests.to_vec(),
+            exclude: self.selection.exclude.clone(),
+            filters: self.selection.filters.clone(),
+            reruns: self.selection.rerun_failed.is_some(),
+            selection: self
+                .given(|request| &request.selection, Selection::options)
+                .values(),
+            invocation: self
+                .given(|request| &request.invocation, Invocation::options)
+                .values(),
+        }
+    }
+
+    /// Returns the options that decide the result of a named test, apart from the root.
+    fn deciding_words(&self, here: Option<&Path>) -> Vec<OsString> {
+        let lists = [
+            self.subject.options_of_sources(),
+            self.given(|request| &request.subject, Subject::options),
+            self.given(|request| &request.selection, Selection::options),
+            self.given(|request| &request.invocation, Invocation::options),
+        ];
+        lists.iter().flat_map(|list| list.words(here)).collect()
+    }
+
+    /// Returns those options of a group that the settings do not give anyway.
+    fn given<G: Default>(
+        &self,
+        group: fn(&Self) -> &G,
+        options: fn(&G) -> OptionList,
+    ) -> OptionList {
+        let configured = match &self.configured {
+            Some(configured) => options(group(configured)),
+            None => options(&G::default()),
+        };
+        options(group(self)).beyond(&configured)
+    }
+
+    fn typed_program(&self) -> OsString {
+        let typed = self.environment.argv.first();
+        typed.cloned().unwrap_or_else(|| "runner".into())
+    }
+
+    fn command(&self, words: &[OsString]) -> String {
+        let command = shell_words::command(System::HOST, &self.deciding_variables(), &[], words);
+        String::from_utf8_lossy(&command).into_owned()
+    }
+}
+
+/// Returns `--rerun-failed` with TESTS. Further options can follow these words, so they have no `--`.
+fn rerun_words(tests: &[String]) -> Vec<OsString> {
+    let mut words = Vec::new();
+    for test in tests {
+        // A selector may begin with `./`, and is then no option.
+        let start = if test.starts_with('-') { "./" } else { "" };
+        words.push(OsString::from(format!("{start}{test}")));
+    }
+    let is_ambiguous = words.first().is_some_and(|first| looks_like_run(first));
+    words.insert(
+        if is_ambiguous { words.len() } else { 0 },
+        "--rerun-failed".into(),
+    );
+    words
+}
+
+/// Whether a word after `--rerun-failed` is taken for a run instead of one of TESTS.
+pub fn looks_like_run(word: &OsStr) -> bool {
+    let RunRef::File(path) = word.to_owned().into() else {
+        return true;
+    };
+    let is_option = word.as_encoded_bytes().starts_with(b"-");
+    let is_log = path
+        .extension()
+        .is_some_and(|end| end == "zip" || end == "ndjson" || end == "zst");
+    is_log && !is_option
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::num::NonZeroU32;
+    use std::sync::Arc;
+
+    use flotilla_suites::Framework;
+
+    use super::*;
+    use crate::request::{Environment, Policy, Warm};
+
+    fn with_tests(tests: Vec<String>) -> Request {
+        Request {
+            selection: Selection {
+                tests,
+                ..Selection::default()
+            },
+            ..Request::default()
+        }
+    }
+
+    /// Regression: after a failure under `--valgrind`, the command lacked that option, and passed.
+    #[test]
+    fn each_field_of_the_invocation_changes_the_command_for_a_rerun() {
+        let changes: [fn(&mut Invocation); 21] = [
+            |changed| changed.extra_flags = vec!["--a".into()],
+            |changed| changed.command_prefix = Some("nice".into()),
+            |changed| changed.valgrind = true,
+            |changed| changed.sancov_dir = Some("/a".into()),
+            |changed| changed.random_seed = Some(1),
+            |changed| changed.timeout = Some(1),
+            |changed| changed.max_output = Some(1),
+            |changed| changed.framework = Framework::NumFuzzer,
+            |changed| changed.no_harness = true,
+            |changed| changed.isolates = true,
+            |changed| changed.gc_stress = true,
+            |changed| changed.random_gc_stress = true,
+            |changed| {
+                changed.warm = Some(Warm {
+                    tests: NonZeroU32::MIN,
+                    checked_percent: None,
+                })
+            },
+            |changed| changed.node_args = vec!["--a".into()],
+            |changed| changed.special_command = Some("a@b".into()),
+            |changed| changed.worker = true,
+            |changed| changed.expect_fail = true,
+            |changed| changed.check_deopts = true,
+            |changed| changed.abort_on_timeout = true,
+            |changed| changed.isolate_network = true,
+            |changed| changed.temp_dir = Some("/a".into()),
+        ];
+        let fields = format!("{:?}", Invocation::default()).matches(": ").count();
+        assert_eq!(changes.len(), fields, "each field needs a change");
+
+        let mut commands = BTreeSet::from([Request::default().rerun_command().command]);
+        for change in changes {
+            let mut invocation = Invocation::default();
+            change(&mut invocation);
+            let request = Request {
+                invocation,
+                ..Request::default()
+            };
+            assert!(
+                commands.insert(request.rerun_command().command),
+                "{:?}",
+                request.invocation
+            );
+        }
+    }
+
+    #[test]
+    fn no_test_is_taken_for_a_run_or_an_option() {
+        let rerun = with_tests(vec!["last".into(), "-x".into()]).rerun_command();
+        assert_eq!(rerun.command, "runner last ./-x --rerun-failed");
+    }
+
+    /// Regression: the command for 3000 failures ended after 100 of them.
+    #[test]
+    fn the_limit_of_failures_is_that_of_the_settings_and_can_be_lifted() {
+        let rerun = with_tests(vec!["s".into()]).rerun_command();
+        assert_eq!(rerun.limit, NonZeroU64::new(100));
+        assert_eq!(rerun.unlimited, "runner --max-fail 0 --rerun-failed s");
+        let configured = Request {
+            policy: Policy {
+                max_fail: Some(7),
+                ..Policy::default()
+            },
+            ..Request::default()
+        };
+        let request = Request {
+            configured: Some(Arc::new(configured)),
+            ..Request::default()
+        };
+        assert_eq!(request.rerun_command().limit, NonZeroU64::new(7));
+    }
+
+    /// Regression: after a run of 11 TESTS, the command ran everything that had ever failed.
+    #[test]
+    fn tests_are_repeated_unless_they_are_too_long_to_paste() {
+        let tests = |count: usize| {
+            (0..count)
+                .map(|number| format!("s/{number}"))
+                .collect::<Vec<_>>()
+        };
+        let few = with_tests(tests(30)).rerun_command();
+        assert_eq!(
+            few.command,
+            format!("runner --rerun-failed {}", tests(30).join(" "))
+        );
+        assert!(few.is_exact);
+        let many = with_tests(tests(MAX_TESTS_LEN)).rerun_command();
+        assert_eq!(many.command, "runner --rerun-failed");
+        assert!(!many.is_exact);
+    }
+
+    #[test]
+    fn a_setting_from_the_environment_is_set_again_and_not_doubled() {
+        let variables = [
+            ("FLOTILLA_RUNNER__EXTRA_FLAGS", "--a"),
+            ("FLOTILLA_RUNNER__JUNIT", "r.xml"),
+        ];
+        let configured = Request {
+            invocation: Invocation {
+                extra_flags: vec!["--a".into()],
+                ..Invocation::default()
+            },
+            environment: Environment {
+                variables: variables
+                    .map(|(name, value)| (name.into(), value.into()))
+                    .into(),
+                ..Environment::default()
+            },
+            ..Request::default()
+        };
+        let request = Request {
+            configured: Some(Arc::new(configured.clone())),
+            ..configured
+        };
+        assert_eq!(
+            request.rerun_command().command,
+            "env FLOTILLA_RUNNER__EXTRA_FLAGS=--a runner --rerun-failed"
+        );
+    }
+}

@@ -1,0 +1,196 @@
+//! What a selection learns from outside the tree: the results of earlier runs, and a file that lists tests.
+
+use std::collections::{BTreeSet, HashSet};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use flotilla_messages::history_key;
+use flotilla_suites::{FilterFacts, TestFilter};
+
+/// What the history, git and a list of tests have said about a selection at one moment.
+#[derive(Debug, Default)]
+pub struct Recalled {
+    /// The file of `--test-list`.
+    pub list: Option<TestList>,
+    /// The expressions of `--filter`.
+    pub filters: Vec<TestFilter>,
+    /// What these ask about tests that the tree does not know.
+    pub facts: Arc<FilterFacts>,
+    /// The tests of `--rerun-failed`.
+    pub rerun: Option<LastRun>,
+    /// The full names of the tests of `--flaky-from-history`.
+    pub flaky: Vec<String>,
+}
+
+/// The tests that `--rerun-failed` runs, by their stable ids.
+#[derive(Clone, Debug, Default)]
+pub struct LastRun {
+    /// The tests that failed or were flaky when they last ran.
+    pub failed: Vec<String>,
+    /// The other tests that a run ended too early for, and that have not run since.
+    pub unrun: Vec<String>,
+    /// The path and variant of each test that was under way when its run was killed: the log has no ids for them.
+    pub unfinished: BTreeSet<(String, String)>,
+    /// Whether this comes from a record, and not from the history.
+    pub is_recorded: bool,
+}
+
+impl LastRun {
+    /// True if all tests ran and none failed.
+    pub fn is_empty(&self) -> bool {
+        self.failed.is_empty() && self.unrun.is_empty() && self.unfinished.is_empty()
+    }
+
+    /// The full names (`suite/name`) of all tests, each once.
+    pub fn names(&self) -> Vec<String> {
+        let unfinished = self.unfinished.iter().map(|(path, _)| path.as_str());
+        let names: BTreeSet<&str> = self
+            .all()
+            .map(|id| IdParts::new(id).path)
+            .chain(unfinished)
+            .collect();
+        names.into_iter().map(String::from).collect()
+    }
+
+    /// The history keys of all tests.
+    pub fn keys(&self) -> HashSet<u64> {
+        self.all().map(|id| history_key(id)).collect()
+    }
+
+    fn all(&self) -> impl Iterator<Item = &String> {
+        self.failed.iter().chain(&self.unrun)
+    }
+}
+
+/// The details that follow the variant in an identity: test262's strict half, and Node's module beside a script.
+const DETAILS: [&str; 2] = ["strict", "mjs"];
+
+/// The parts of a stable identity such as `mjsunit/a.VariantProc-stress-0`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct IdParts<'a> {
+    /// `mjsunit/a`
+    pub path: &'a str,
+    /// The variant, with a detail such as `-strict`.
+    pub variant: &'a str,
+    /// The text after the variant, or an empty string.
+    pub more: &'a str,
+}
+
+impl<'a> IdParts<'a> {
+    /// Splits an identity.
+    pub fn new(id: &'a str) -> Self {
+        let Some((path, rest)) = id.rsplit_once(".VariantProc-") else {
+            return Self {
+                path: id,
+                variant: "",
+                more: "",
+            };
+        };
+        let (variant, more) = rest.split_once('.').unwrap_or((rest, ""));
+        // Cut off the variant's number within the run.
+        let variant = variant
+            .rsplit_once('-')
+            .map_or(variant, |(variant, _)| variant);
+        Self {
+            path,
+            variant,
+            more,
+        }
+    }
+
+    /// The variant as `--variants` names it, without a detail.
+    pub fn plain_variant(&self) -> String {
+        let is_name = |part: &&str| !DETAILS.contains(part) && part.parse::<u32>().is_err();
+        self.variant
+            .split('-')
+            .take_while(is_name)
+            .collect::<Vec<_>>()
+            .join("-")
+    }
+
+    /// The part of the printed name in brackets, such as `stress` or `default, strict`, as far as the identity has it.
+    pub fn variation(&self) -> String {
+        match self
+            .variant
+            .rsplit_once('-')
+            .filter(|(_, detail)| DETAILS.contains(detail))
+        {
+            Some((variant, detail)) => format!("{variant}, {detail}"),
+            None => self.variant.to_owned(),
+        }
+    }
+}
+
+/// Why a list of tests cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum TestListError {
+    /// The file is missing, unreadable or not UTF-8.
+    #[error("--test-list: cannot read {}: {source}", .path.display())]
+    Read {
+        /// The file.
+        path: PathBuf,
+        /// The system's error.
+        source: io::Error,
+    },
+    /// The file has only comments and blank lines.
+    #[error("--test-list: {} names no test", .0.display())]
+    Empty(PathBuf),
+}
+
+/// The tests that a file names.
+#[derive(Debug)]
+pub struct TestList {
+    path: PathBuf,
+    /// Each test with the number of its line, from 1.
+    pub tests: Vec<(usize, String)>,
+}
+
+impl TestList {
+    /// Reads a file with one of TESTS on each line. Blank lines, and everything from a `#` on, are ignored.
+    ///
+    /// # Errors
+    /// The file cannot be read. Or it is empty and `is_alone`, without other TESTS: V8's runner then runs all tests.
+    #[allow(
+        clippy::disallowed_methods,
+        reason = "the user names this file, which may be a pipe or a device"
+    )]
+    pub fn read(path: &Path, is_alone: bool) -> Result<Self, TestListError> {
+        let text = std::fs::read_to_string(path).map_err(|source| TestListError::Read {
+            path: path.into(),
+            source,
+        })?;
+        let lines = text
+            .lines()
+            .map(|line| line.split('#').next().unwrap_or_default().trim().to_owned());
+        let tests: Vec<(usize, String)> = (1..)
+            .zip(lines)
+            .filter(|(_, test)| !test.is_empty())
+            .collect();
+        if tests.is_empty() {
+            let error = TestListError::Empty(path.into());
+            if is_alone {
+                return Err(error);
+            }
+            notice!("runner: warning: {error}");
+        }
+        Ok(Self {
+            path: path.into(),
+            tests,
+        })
+    }
+
+    /// Returns `FILE:LINE: TEST` for each line whose test or suite is among these unknown ones.
+    pub fn places(&self, unknown: &[String]) -> Vec<String> {
+        let is_unknown = |test: &str| {
+            let test = test.strip_prefix("./").unwrap_or(test);
+            unknown
+                .iter()
+                .any(|name| test == name || test.split('/').next() == Some(name))
+        };
+        let lines = self.tests.iter().filter(|(_, test)| is_unknown(test));
+        lines
+            .map(|(line, test)| format!("{}:{line}: {test}", self.path.display()))
+            .collect()
+    }
+}

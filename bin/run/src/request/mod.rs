@@ -1,0 +1,99 @@
+//! What is to be run: one value that never changes.
+//!
+//! The groups of a [`Request`] say what each option matters for, so nothing else has to list options:
+//!
+//! | group | says | the history's key | commands to paste | the record, for `why` |
+//! |---|---|---|---|---|
+//! | [`Subject`] | which tree, build and engine | the engine | yes | yes |
+//! | [`Selection`] | which tests | | yes | yes |
+//! | [`Invocation`] | how each test is started | yes | yes | yes |
+//! | [`Policy`] | how often, in which order, and what fails the run | | | |
+//! | [`Machines`] | where | | for a rerun | |
+//! | [`Outputs`] | who hears of it | | | |
+//!
+//! A field has the name of its option. `None` stands for a default that only the tree or the machine knows.
+
+mod commands;
+mod earlier;
+mod environment;
+mod executors;
+mod invocation;
+mod machines;
+mod option_list;
+mod outputs;
+mod policy;
+mod selection;
+mod subject;
+
+use std::ffi::OsString;
+use std::path::Path;
+use std::sync::Arc;
+
+use flotilla_report::record::{Secrets, text_of};
+
+pub use self::commands::looks_like_run;
+pub use self::earlier::{IdParts, LastRun, Recalled, TestList, TestListError};
+pub use self::environment::{Environment, OwnProgram, ProgramError, SANITIZER_OPTIONS, expanded};
+pub use self::executors::{CacheMode, Checked, LaunchTable, RemoteTable, RemoteUrl};
+pub use self::invocation::{Invocation, Warm};
+pub use self::machines::{Machines, NetworkUse};
+pub use self::option_list::option_words;
+pub use self::outputs::{ConsoleOutput, Outputs, ReportPaths};
+pub use self::policy::{BaselinePolicy, CutOff, MAX_FAILURES, Order, Policy};
+pub use self::selection::Selection;
+pub use self::subject::{BUILTIN, Builds, Subject};
+
+/// What is to be run. To run something else, make another request from it: `Request { policy, ..request.clone() }`.
+#[derive(Clone, Debug, Default)]
+pub struct Request {
+    /// What is tested.
+    pub subject: Subject,
+    /// Which tests run.
+    pub selection: Selection,
+    /// How each test is started.
+    pub invocation: Invocation,
+    /// How often and in which order tests run, and what fails the run.
+    pub policy: Policy,
+    /// Where tests run.
+    pub machines: Machines,
+    /// Who hears of the results.
+    pub outputs: Outputs,
+    /// The process that asks.
+    pub environment: Environment,
+    /// What the files of settings and the environment ask for without any option. A command to paste reads these again,
+    /// so it names only what differs from this. `None` stands for the defaults.
+    pub configured: Option<Arc<Request>>,
+}
+
+impl Request {
+    /// Returns the directory for what runs remember to be quicker, unless `--no-history` forbids that.
+    pub fn cache_directory(&self) -> Option<&Path> {
+        if self.policy.no_history {
+            return None;
+        }
+        self.environment.cache_directory.as_deref()
+    }
+
+    /// Returns the values that a log must not have: those of `--env`, those that become part of commands, and the headers
+    /// for `--remote`.
+    pub fn secrets(&self) -> Secrets {
+        let mut secrets = Secrets::default();
+        let named = self.machines.env.iter().map(String::as_str);
+        for word in named.chain(SANITIZER_OPTIONS) {
+            // `--env NAME=value` passes nothing on, but other programs have taught people to type it.
+            if let Some((name, value)) = word.split_once('=') {
+                secrets.add(name, &text_of(OsString::from(value)));
+            } else if let Some(value) = self.environment.variable(word) {
+                secrets.add(word, &text_of(value));
+            }
+        }
+        for (name, value) in &self.machines.remote.headers {
+            secrets.add(name, value);
+            // The token of `Bearer TOKEN` may also be printed alone.
+            if let Some((_scheme, token)) = value.split_once(' ') {
+                secrets.add(name, token);
+            }
+        }
+        secrets
+    }
+}

@@ -1,0 +1,351 @@
+//! Runs the tests of a plan: connects them with the actors, the other machines, the reporters and the history.
+
+use std::num::{NonZeroU64, NonZeroUsize};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Instant;
+
+use flotilla_actors::{RunOptions, StopSource, drive};
+use flotilla_execution::sandbox::Sandbox;
+use flotilla_messages::{
+    Cases, ExecSettings, OutputViewer, Reporter, RunEnd, RunHeader, StopReason,
+};
+use flotilla_os::ReadRoot;
+use flotilla_os::process::preparation::check_isolation;
+use flotilla_os::terminal::TypedKeys;
+use flotilla_report::{Console, Context, PassOn, random_order};
+use flotilla_scheduler::Reruns;
+use flotilla_scheduler::changes::WatchOptions;
+use flotilla_suites::Conventions;
+
+use super::context::RunContext;
+use super::record::{RunError, RunRecord, Stop, tell_error};
+use super::reporting::{Reporting, Verdicts, outputs_in_tree, report_context};
+use crate::helper_commands::{reaper_command, shell_command};
+use crate::history::History;
+use crate::linux::{self, Network, NetworkNeeds};
+use crate::outputs::{Reporters, Stage, keys};
+use crate::plan::{HeaderParts, Plan, header, keeps_order};
+use crate::request::{CutOff, MAX_FAILURES, Outputs, Request};
+use crate::slots::local_slots;
+use crate::tree::engines::fixed_engines;
+use crate::tree::{environment, left_out};
+
+/// The default number of failed tests above which none is rerun, as in V8.
+const MAX_RERUN: u64 = 100;
+/// The default number of crashes and hangs whose stacks are shown.
+const DEFAULT_STACKS: u32 = 5;
+
+/// A run that is about to start.
+pub(super) struct Execution<'a> {
+    pub request: &'a Request,
+    pub context: &'a RunContext,
+    pub plan: Plan,
+    /// When its planning began.
+    pub begun: Instant,
+}
+
+/// Where the tests of a run can go.
+struct Executors {
+    /// The number of tests that run at a time on this machine.
+    slots: usize,
+    sandbox: Option<Box<dyn Sandbox>>,
+    network: Network,
+}
+
+impl Execution<'_> {
+    /// Runs the tests, on this machine and on others, and writes all reports.
+    ///
+    /// # Errors
+    /// What ended the run before it had reporters.
+    pub(super) async fn run(mut self) -> Result<RunRecord, Stop> {
+        let Self {
+            request, context, ..
+        } = self;
+        let program = request.environment.program.path()?;
+        let signals = context.signals().map_err(RunError::Signals)?;
+        let outputs = outputs_in_tree(request, &self.plan.products);
+        let header = self.begin();
+        let mut executors = tokio::select! {
+            biased;
+            reason = context.signalled() => return Err(Stop::Signal(reason)),
+            executors = self.executors(program) => executors?,
+        };
+        let cases = self.plan.ordered_cases(
+            request,
+            executors.slots + executors.network.expected_slots(),
+        );
+
+        let console = outputs.console.clone().unwrap_or_default();
+        let shown = report_context(request, &console, &self.plan, program);
+        let reporting = Reporting {
+            request,
+            outputs: &outputs,
+            plan: &self.plan,
+            context: &shown,
+            slots: executors.slots,
+        };
+        let reporters = reporting.start(Arc::clone(&cases), context)?;
+        let verdicts = Verdicts::default();
+        if outputs.keeps_reports {
+            reporters.add(Stage::Live, verdicts.clone());
+        }
+        executors
+            .network
+            .withhold_outputs(&reporters.files, request);
+
+        // Without a reader, a run that writes nothing but the console is of no use to anybody.
+        let writes_files =
+            !reporters.files.is_empty() || shown.kept.is_some() || outputs.updates_expected;
+        let stop = StopSource::Signals {
+            with_reader: outputs.console.is_some() && !writes_files,
+            earlier: Box::new(move || signals.reason()),
+        };
+        let listeners = self.listeners(&reporters, &cases, &executors.network);
+        let options = self.options(&outputs, header, &shown, program, &mut executors);
+        let (end, error) = match drive(options, cases, listeners, stop).await {
+            Ok(end) => (self.with_cut_off(end), None),
+            Err(error) => {
+                let end = reporters.break_off(error.to_string());
+                if outputs.console.is_some() {
+                    tell_error(&error);
+                }
+                // Actors that have not started yet would start while the system shuts down, and panic.
+                actix_rt::task::yield_now().await;
+                (end, Some(error.into()))
+            }
+        };
+
+        let finished = reporters.finish(end).await;
+        let is_history_sound = self.plan.for_run.history.take().is_none_or(History::close);
+        executors.network.close().await;
+        // The history and the record share a directory and a disk, so one message is enough.
+        if is_history_sound && let Some(why) = &finished.why_unrecorded {
+            notice!("runner: {why}");
+        }
+        Ok(RunRecord {
+            error,
+            reports: verdicts.0.take(),
+            recalled: Some(self.plan.recalled),
+            ..RunRecord::new(finished)
+        })
+    }
+
+    /// Prints what comes before the tests, and returns the header.
+    fn begin(&self) -> RunHeader {
+        let products = &self.plan.products;
+        let Some(console) = &self.request.outputs.console else {
+            return header(products, HeaderParts::default());
+        };
+        if console.is_continued {
+            // The header, which has the seed of the order, is not printed again.
+            if let Some(seed) = products.shuffle() {
+                Console::monochrome().line(&random_order(seed));
+            }
+        } else if products.repeats().has_seeds() && !products.follows(Conventions::PASSES_SEED) {
+            notice!(
+                "runner: warning: tests in trees of this age get no seed: all runs are the same"
+            );
+        }
+        let parts = HeaderParts {
+            rules: console.verbose || console.report,
+            forecast: console.report && !console.is_continued,
+            unused: console.warn_unused && !console.is_continued,
+        };
+        header(products, parts)
+    }
+
+    /// Finds the other machines, and the sandbox of this one.
+    async fn executors(&self, program: &Path) -> Result<Executors, RunError> {
+        let Self { request, plan, .. } = self;
+        let slots = local_slots(&request.machines)?;
+        let needs = NetworkNeeds {
+            request,
+            tree: &plan.products,
+            root: &plan.root,
+            slots,
+            program,
+        };
+        let mut network = Network::new(&needs)?;
+        if network.uses_cache(&request.machines)
+            && plan.products.follows(Conventions::NEW_SEED_EACH_RUN)
+            && request.invocation.random_seed.unwrap_or(0) == 0
+        {
+            notice!(
+                "runner: warning: --remote-cache finds nothing without --random-seed: each run has a new seed"
+            );
+        }
+        let mut sandbox = None;
+        if request.subject.sandbox {
+            sandbox = Some(linux::sandbox(&plan.root, &plan.products, program).await?);
+        }
+        network.join(&needs).await.map_err(RunError::NoExecutors)?;
+        Ok(Executors {
+            slots,
+            sandbox,
+            network,
+        })
+    }
+
+    /// Returns all that get the events of the run. The history comes after the reporters, so that people do not wait for it.
+    fn listeners(
+        &self,
+        reporters: &Reporters<'_>,
+        cases: &Arc<dyn Cases>,
+        network: &Network,
+    ) -> Vec<Box<dyn Reporter>> {
+        let Self { request, plan, .. } = self;
+        let mut listeners = vec![reporters.relay()];
+        if let Some(history) = &plan.for_run.history
+            && request.outputs.history
+        {
+            let keeps_unrun = request.policy.cut_off != CutOff::Repetition;
+            listeners.push(history.recorder(
+                &plan.products,
+                cases,
+                keeps_unrun,
+                request.outputs.updates_expected,
+            ));
+        }
+        listeners.extend(network.progress(&plan.root));
+        listeners
+    }
+
+    /// Returns the end of the run. A repetition for which no time was left is no run without tests.
+    fn with_cut_off(&self, mut end: RunEnd) -> RunEnd {
+        let summary = &mut end.summary;
+        if self.request.policy.cut_off == CutOff::Repetition
+            && summary.stopped == Some(StopReason::TotalTimeout)
+            && summary.counts.finished() == 0
+        {
+            summary.stopped = Some(StopReason::NoTimeLeft);
+        }
+        end
+    }
+
+    /// Returns how each executor runs tests.
+    fn exec_settings(&self, shown: &Context) -> ExecSettings {
+        let Request {
+            invocation,
+            policy,
+            machines,
+            outputs,
+            ..
+        } = self.request;
+        let max_heavy = machines.max_heavy_tests.map_or(1, NonZeroUsize::get);
+        ExecSettings {
+            output_cap: match invocation.max_output {
+                Some(0) => usize::MAX,
+                cap => cap.unwrap_or(ExecSettings::DEFAULT_OUTPUT_CAP),
+            },
+            // The expected file of a test that should fail may be out of date.
+            keep_passing_output: shown.shows.passed || outputs.updates_expected,
+            memory: outputs.files.json_report.is_some(),
+            writes_expected: outputs.updates_expected,
+            max_heavy: max_heavy.try_into().unwrap_or(u16::MAX),
+            trials: self.plan.products.trials(),
+            stacks: policy.stacks.unwrap_or(DEFAULT_STACKS),
+            baseline: self.plan.for_run.baseline.clone(),
+        }
+    }
+
+    /// Returns the options of the actors that run the tests.
+    fn options(
+        &self,
+        outputs: &Outputs,
+        header: RunHeader,
+        shown: &Context,
+        program: &Path,
+        executors: &mut Executors,
+    ) -> RunOptions {
+        let Self { request, plan, .. } = self;
+        let Plan {
+            products, for_run, ..
+        } = plan;
+        let policy = &request.policy;
+        let network = &mut executors.network;
+        let exec = self.exec_settings(shown);
+        let default_max_fail = if products.limits_failures() {
+            MAX_FAILURES
+        } else {
+            0
+        };
+        let mut viewer: Option<Arc<dyn OutputViewer>> = None;
+        if outputs
+            .console
+            .as_ref()
+            .is_some_and(|console| console.no_capture)
+        {
+            viewer = Some(Arc::new(PassOn::default()));
+        }
+        RunOptions {
+            root: ReadRoot::clone(&plan.root),
+            jobs: executors.slots,
+            builtin: shell_command(program),
+            reaper: Some(reaper_command(program)),
+            env: if request.subject.sandbox {
+                environment::for_sandbox(request, products.keeps_lang())
+            } else {
+                environment::for_tests(request, products.keeps_lang())
+            },
+            sandbox: executors.sandbox.take(),
+            permits: network.permits(exec.max_heavy.into()),
+            exec,
+            isolates_serial: executors.slots > 0 && isolates_serial(request, program),
+            temp_dir: for_run.temp_dir.clone(),
+            engines: WatchOptions {
+                engines: fixed_engines(products, request),
+                library_path: environment::library_path(request),
+                cache: request.cache_directory().map(|dir| dir.join("engines")),
+                allow: policy.allows_changing_inputs,
+            },
+
+            exit_after_failures: NonZeroU64::new(policy.max_fail.unwrap_or(default_max_fail)),
+            confirm_failures: policy.confirm_failures,
+            reruns: Reruns {
+                count: policy.retries,
+                max_tests: policy.rerun_failures_max.unwrap_or(MAX_RERUN),
+                never_alone: policy.hunts_flaky_tests,
+            },
+            flaky_fails: policy
+                .flaky_fails
+                .unwrap_or(products.follows(Conventions::FLAKY_FAILS)),
+            timeout_fails: match policy.cut_off {
+                CutOff::AsInTree => !products.follows(Conventions::TOTAL_TIMEOUT_PASSES),
+                CutOff::Fails => true,
+                CutOff::Repetition => false,
+            },
+            total_timeout: policy
+                .total_timeout
+                .map(|limit| limit.saturating_sub(self.begun.elapsed())),
+            omissions: left_out::omissions(products, &request.selection, &plan.selectors),
+            unsorted: keeps_order(request),
+            history: for_run.history.as_ref().map(History::known),
+
+            keys: outputs.console.as_ref().map_or(TypedKeys::Left, keys),
+            viewer,
+            peers: network.peer_source(),
+            unusable_peers: std::mem::take(&mut network.unusable),
+            header: RunHeader {
+                local_only: network.why_not.take().map(|why| why.to_string()),
+                ..header
+            },
+        }
+    }
+}
+
+/// Whether serial tests get network namespaces. If they were asked for and cannot be had, a warning says so.
+fn isolates_serial(request: &Request, program: &Path) -> bool {
+    if !request.invocation.isolate_network {
+        return false;
+    }
+    let reason = if request.subject.sandbox {
+        "the sandbox allows no further namespaces".to_owned()
+    } else if let Err(error) = check_isolation(program.as_os_str()) {
+        error.to_string()
+    } else {
+        return true;
+    };
+    notice!("runner: warning: serial tests run one at a time (--isolate-network): {reason}");
+    false
+}

@@ -1,0 +1,277 @@
+//! The reporters of a run whose tests are known.
+
+use std::cell::RefCell;
+use std::path::Path;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use flotilla_messages::{Cases, Event, EventKind, Reporter, TestReport, Warmth};
+use flotilla_os::ReadRoot;
+use flotilla_report::record::{Encoder, RunInfo};
+use flotilla_report::{Context, FailedFiles, ProgressStyle, ReportError, Rerun, Scorer};
+use flotilla_suites::{Conventions, Products, Scoring, Shard, Tree, Warming, has_suite};
+
+use super::context::RunContext;
+use crate::helper_commands;
+use crate::history::{self, History};
+use crate::outputs::{
+    Recording, Reporters, Stage, TreeFacts, proposed_features, report_files, run_info, shown,
+};
+use crate::plan::Plan;
+use crate::request::{ConsoleOutput, Outputs, Request};
+use crate::tree::left_out::{self, LeftOut};
+
+/// Returns the outputs with the effects of `--quiet`, if it is given or the tree asks for it.
+pub(super) fn outputs_in_tree(request: &Request, products: &Products) -> Outputs {
+    let mut outputs = request.outputs.clone();
+    let Some(console) = &mut outputs.console else {
+        return outputs;
+    };
+    let mut variables = products.trees().flat_map(Tree::quiet_variables);
+    if console.quiet.is_none()
+        && let Some(name) = variables.find(|name| is_on(name, request))
+    {
+        console.quiet = Some(true);
+        if !console.is_continued {
+            notice!(
+                "runner: {name} is set, so --quiet is on, as in V8's runner; --no-quiet turns it off"
+            );
+        }
+    }
+    if console.quiet == Some(true) {
+        console.progress.get_or_insert(ProgressStyle::None);
+    }
+    outputs
+}
+
+fn is_on(variable: &str, request: &Request) -> bool {
+    let value = request.environment.variable(variable).unwrap_or_default();
+    !["", "0", "false"]
+        .iter()
+        .any(|off| value.eq_ignore_ascii_case(off))
+}
+
+/// Returns the data that reporters need to show failures. `program` is this one.
+pub(super) fn report_context(
+    request: &Request,
+    console: &ConsoleOutput,
+    plan: &Plan,
+    program: &Path,
+) -> Context {
+    let Request {
+        subject,
+        selection,
+        environment,
+        ..
+    } = request;
+    let (shows, reported) = shown(console, plan.products.repeats());
+    // People read this command, so it has the short form where that works: `shell` may be the name of a suite.
+    let shell = if has_suite(&left_out::test_root(subject), "shell") {
+        helper_commands::SHELL
+    } else {
+        "shell"
+    };
+    let descriptions = plan.products.descriptions();
+    let mut project = None;
+    if subject.test262.is_some()
+        || descriptions
+            .iter()
+            .all(|build| build.has_only_custom_suites)
+    {
+        project = Some(
+            subject
+                .root
+                .file_name()
+                .unwrap_or_default()
+                .display()
+                .to_string(),
+        );
+    }
+    let kept = request.outputs.files.keep_compiled.as_ref();
+    Context {
+        root: ReadRoot::clone(&plan.root),
+        builtin: vec![program.into(), shell.into()],
+        shows,
+        reported,
+        kept: kept.map(|dir| std::path::absolute(dir).unwrap_or_else(|_| dir.clone())),
+        failed_files: FailedFiles::below(
+            environment
+                .cache_directory
+                .as_ref()
+                .map(|dir| dir.join("failed")),
+        ),
+        again: request.again_words(program),
+        again_env: request.deciding_variables(),
+        selection: selection.describe(&plan.selectors),
+        shard: selection.shard.map_or((0, 1), Shard::id_and_count),
+        framework: request.invocation.framework.as_str(),
+        project,
+    }
+}
+
+/// What the reporters of a run are made from.
+pub(super) struct Reporting<'a> {
+    pub request: &'a Request,
+    /// The outputs of the request, as the tree has them.
+    pub outputs: &'a Outputs,
+    pub plan: &'a Plan,
+    pub context: &'a Context,
+    /// The number of tests that run at a time on this machine.
+    pub slots: usize,
+}
+
+impl<'a> Reporting<'a> {
+    /// Creates the reporters for these tests, and starts the log.
+    ///
+    /// # Errors
+    /// A report cannot be written. That is better known before the run than after it.
+    pub(super) fn start(
+        &self,
+        cases: Arc<dyn Cases>,
+        shared: &RunContext,
+    ) -> Result<Reporters<'a>, ReportError> {
+        let Self {
+            request,
+            outputs,
+            plan,
+            context,
+            ..
+        } = *self;
+        let products = &plan.products;
+        let mut reporters =
+            Reporters::new(outputs, context, cases, report_files(&plan.root, request));
+        reporters.add_progress(products.repeats());
+        reporters.add_test_files(&request.subject);
+        if let Some(scorer) = self.scorer() {
+            reporters.add_conformance(scorer);
+        }
+        if outputs.console.is_some() {
+            let coverage_dir = plan.options.coverage_dir.clone();
+            reporters.add(
+                Stage::Live,
+                LeftOut {
+                    tree: Arc::clone(products),
+                    coverage_dir,
+                },
+            );
+        }
+        if let Some(warming) = &plan.options.warm {
+            reporters.add(Stage::Live, WarmGuard(warming.clone()));
+        }
+        reporters.add_summary(products.repeats(), self.rerun());
+        // The list comes first, so that no log can take its file and empty it.
+        reporters.add_expectations(Some((products, &request.subject)));
+        reporters.add_reports();
+        reporters.add_logs(products.follows(Conventions::WRITES_LOGS));
+
+        let history = plan.for_run.history.as_ref().filter(|_| outputs.record);
+        let store = history.map(History::store);
+        let recording = Recording::new(
+            request,
+            store,
+            &shared.events,
+            &mut reporters.files,
+            &mut reporters.errors,
+        );
+        if let Some(error) = reporters.errors.drain(..).next() {
+            return Err(error);
+        }
+        reporters.add_recording(recording, || self.encoder());
+        Ok(reporters)
+    }
+
+    /// Returns how to run the failed tests again. Only the history can tell which they were.
+    fn rerun(&self) -> Option<Rerun> {
+        if self.plan.for_run.history.is_none() || !self.outputs.history {
+            return None;
+        }
+        Some(self.request.rerun_command())
+    }
+
+    /// Returns what counts passed tests by their labels, if they have any.
+    fn scorer(&self) -> Option<Scorer> {
+        let products = Arc::clone(&self.plan.products);
+        let scoring = products.scoring()?;
+        let lookup = Box::new(move |id| products.labels(id));
+        Some(match scoring {
+            Scoring::ByModule => Scorer::by_module(lookup),
+            Scoring::ByFeature => Scorer::new(
+                lookup,
+                proposed_features(&self.plan.root, &self.request.subject),
+            ),
+        })
+    }
+
+    /// Returns the encoder of the event log.
+    fn encoder(&self) -> Encoder {
+        let Self {
+            request,
+            plan,
+            context,
+            ..
+        } = *self;
+        let products = &plan.products;
+        let descriptions = products.descriptions();
+        let mut info = RunInfo {
+            configuration: history::configuration(&descriptions, request),
+            jobs: self.slots,
+            rerun: self.rerun().map(Into::into),
+            by_module: products.scoring() == Some(Scoring::ByModule),
+            ..context.recorded_in(run_info(request, &plan.selectors))
+        };
+        if products.scoring() == Some(Scoring::ByFeature) {
+            info.proposed_features = Some(proposed_features(&plan.root, &request.subject));
+        }
+        let facts = TreeFacts {
+            tree: Arc::clone(products),
+            failed_files: context.failed_files.clone(),
+        };
+        let variants: Vec<String> = descriptions
+            .into_iter()
+            .flat_map(|build| build.variants)
+            .collect();
+        Encoder {
+            info,
+            facts: Box::new(facts),
+            secrets: request.secrets().without(&variants),
+        }
+    }
+}
+
+/// A reporter that keeps the verdict of each test. Clones share them.
+#[derive(Clone, Default)]
+pub(super) struct Verdicts(pub Rc<RefCell<Vec<TestReport>>>);
+
+impl Reporter for Verdicts {
+    fn event(&mut self, event: &Event) {
+        if let EventKind::Finished(report) = &event.kind {
+            self.0.borrow_mut().push(TestReport::clone(report));
+        }
+    }
+}
+
+/// A reporter that ends warm running on all machines at the first difference, and warns if it had no effect.
+struct WarmGuard(Warming);
+
+impl Reporter for WarmGuard {
+    fn event(&mut self, event: &Event) {
+        if let EventKind::Finished(report) = &event.kind
+            && report
+                .attempts()
+                .any(|attempt| attempt.has_warmth(Warmth::Refuted))
+        {
+            self.0.end();
+        }
+        if let EventKind::RunFinished(end) = &event.kind
+            && end.summary.counts.warm == 0
+            // The summary explains these.
+            && end.summary.stopped.is_none()
+            && !self.0.has_ended()
+        {
+            notice!(
+                "runner: warning: --warm has saved nothing: no verdict is from a warm engine \
+                 (FLOTILLA_LOG=info shows the output of engines that ended early)"
+            );
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! A run that ends before its first test starts: by a signal, by an error, or because nothing is to be done.
+//!
+//! Such a run writes its reports all the same. Otherwise, the files and the record of an earlier run would pass for its own.
+//! Only the list of `--write-expectations` stays as it was, since no test has said anything new.
+
+use std::sync::Arc;
+
+use flotilla_messages::{ExitCode, RunEnd, StopReason};
+use flotilla_os::ReadRoot;
+use flotilla_report::record::{Encoder, RecordStore};
+use flotilla_report::{Console, Context, ProgressStyle, Scorer, Tap};
+use flotilla_suites::Repeats;
+
+use super::context::RunContext;
+use super::record::RunRecord;
+use crate::outputs::{NoCases, Recording, Reporters, Stage, report_files, reserve_list, run_info};
+use crate::plan::TreeSetup;
+use crate::request::Request;
+use crate::tree::root::TreeRoot;
+
+/// Writes the reports of a run with this end. The files of `--conformance` are among them if it `has_scores`.
+pub(super) fn finish(
+    request: &Request,
+    context: &RunContext,
+    end: RunEnd,
+    has_scores: bool,
+) -> RunRecord {
+    let outputs = &request.outputs;
+    let root = readable_root(request);
+    let mut files = report_files(&root, request);
+    reserve_list(outputs, &mut files);
+    let report_context = Context {
+        root,
+        shard: (0, 1),
+        ..Context::default()
+    };
+    let mut reporters = Reporters::new(outputs, &report_context, Arc::new(NoCases), files);
+    reporters.add_reports();
+    if has_scores {
+        reporters.add_conformance(Scorer::new(Box::new(|_| None), Vec::new()));
+    }
+    if outputs
+        .console
+        .as_ref()
+        .is_some_and(|console| console.progress == Some(ProgressStyle::Tap))
+    {
+        reporters.add(Stage::Console, Tap::new(Console::monochrome()));
+    }
+    // All other ends have a line of their own.
+    if matches!(
+        end.summary.stopped,
+        Some(StopReason::Interrupted | StopReason::Terminated)
+    ) {
+        reporters.add_summary(Repeats::Once, None);
+    }
+
+    // A misspelt name should not become the `last` run, unless it has replaced the reports of that one.
+    let has_no_news = matches!(
+        end.conclusion().exit_code,
+        ExitCode::Usage | ExitCode::Success
+    );
+    let has_files = !reporters.files.is_empty()
+        || outputs.files.events.is_some()
+        || outputs.files.html.is_some();
+    let store = if has_no_news && !has_files {
+        None
+    } else {
+        store(request)
+    };
+    let recording = Recording::new(
+        request,
+        store,
+        &context.events,
+        &mut reporters.files,
+        &mut reporters.errors,
+    );
+    reporters.add_recording(recording, || Encoder {
+        info: run_info(request, &request.selection.tests),
+        facts: Box::new(NoCases),
+        secrets: request.secrets(),
+    });
+
+    // One file that cannot be written is no reason to leave the others as they are.
+    for error in &reporters.errors {
+        // The error that ended the run is printed already, and in the conclusion.
+        if end.cause != Some(error.to_string()) {
+            notice!("runner: {error}");
+            reporters.files.lose(error);
+        }
+    }
+    RunRecord::new(actix_rt::System::new().block_on(reporters.finish(end)))
+}
+
+/// Returns the root, with the rules for its links. One that cannot be opened has no links that could be followed.
+pub(super) fn readable_root(request: &Request) -> ReadRoot {
+    match TreeRoot::new(request, None) {
+        Ok(root) => ReadRoot::clone(&root),
+        Err(_) => request.subject.root.as_path().into(),
+    }
+}
+
+/// Returns where the run is recorded, if its build can be found.
+fn store(request: &Request) -> Option<RecordStore> {
+    if !request.outputs.record {
+        return None;
+    }
+    match TreeSetup::new(request).and_then(|setup| setup.history_file(request)) {
+        Ok(history) => history.as_deref().map(RecordStore::beside),
+        Err(error) => {
+            log::debug!("the run is not recorded: {error}");
+            None
+        }
+    }
+}

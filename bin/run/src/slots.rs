@@ -1,0 +1,67 @@
+//! The number of tests that run at a time on this machine.
+
+use std::num::NonZeroUsize;
+
+use flotilla_os::machine::allow_open_files;
+
+use crate::request::Machines;
+
+/// The limit of open files is too low for even one test at a time.
+#[derive(Debug, thiserror::Error)]
+#[error("the limit of {limit} open files (ulimit -n) is too low: a single test needs {needed}")]
+pub struct TooFewDescriptors {
+    limit: u64,
+    needed: u64,
+}
+
+/// Returns the number of slots on this machine; 0 if only peers run tests.
+///
+/// # Errors
+/// [`TooFewDescriptors`] if not even one test can run.
+pub fn local_slots(machines: &Machines) -> Result<usize, TooFewDescriptors> {
+    match machines.local_jobs {
+        Some(0) => Ok(0),
+        local => affordable(wanted_slots(local.or(machines.jobs))).map(NonZeroUsize::get),
+    }
+}
+
+/// The number of slots for `-j`. 0 and `None` stand for the number of processors.
+pub fn wanted_slots(given: Option<usize>) -> NonZeroUsize {
+    given
+        .and_then(NonZeroUsize::new)
+        .or_else(|| std::thread::available_parallelism().ok())
+        .unwrap_or(NonZeroUsize::MIN)
+}
+
+/// The maximum number of file descriptors that one slot needs, and that the rest of the process needs.
+const DESCRIPTORS: (u64, u64) = (10, 64);
+
+/// Returns the number of slots, reduced if there are too few file descriptors for `jobs`; then a warning is printed. If
+/// the soft limit is too low, it is raised first, up to the hard limit. Tests inherit the raised limit.
+///
+/// # Errors
+/// [`TooFewDescriptors`] if there are too few even for one slot.
+fn affordable(jobs: NonZeroUsize) -> Result<NonZeroUsize, TooFewDescriptors> {
+    let (per_slot, fixed) = DESCRIPTORS;
+    let available = allow_open_files(descriptors_for(jobs.get()));
+    let affordable =
+        usize::try_from(available.saturating_sub(fixed) / per_slot).unwrap_or(usize::MAX);
+    if affordable >= jobs.get() {
+        return Ok(jobs);
+    }
+    let fewer = NonZeroUsize::new(affordable).ok_or(TooFewDescriptors {
+        limit: available,
+        needed: fixed + per_slot,
+    })?;
+    notice!(
+        "runner: warning: the limit of {available} open files (ulimit -n) is too low for {jobs} parallel \
+         tests: running {fewer}"
+    );
+    Ok(fewer)
+}
+
+/// Returns the number of descriptors that this process needs with this many slots.
+pub fn descriptors_for(jobs: usize) -> u64 {
+    let (per_slot, fixed) = DESCRIPTORS;
+    fixed.saturating_add(per_slot.saturating_mul(jobs as u64))
+}

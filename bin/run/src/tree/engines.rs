@@ -1,0 +1,62 @@
+//! The files of the programs that run tests.
+
+use std::path::{Path, PathBuf};
+
+use flotilla_messages::Program;
+use flotilla_os::files::has_execute_bit;
+use flotilla_suites::{Products, suite_of_file};
+
+use crate::request::Request;
+
+/// Returns the absolute path of a program of tests; `None` if there is no such file.
+pub fn program_file(program: &Program, request: &Request) -> Option<PathBuf> {
+    let root = &request.subject.root;
+    let file = match program {
+        Program::Builtin => request.environment.program.path().ok()?.to_owned(),
+        Program::Shell(path) => root.join(path.resolve(root)),
+    };
+    Some(file).filter(|file| file.is_file())
+}
+
+/// Returns the engines of these tests, apart from those that a setup command may build.
+pub fn fixed_engines(products: &Products, request: &Request) -> Vec<PathBuf> {
+    let root: &Path = &request.subject.root;
+    let mut engines = Vec::new();
+    for program in products.programs() {
+        let Some(file) = program_file(program, request) else {
+            continue;
+        };
+        let has_setup = products.programs_with_setup().any(|built| built == program);
+        let may_be_built = has_setup && *program != Program::Builtin && file.starts_with(root);
+        if !may_be_built {
+            engines.push(file);
+        }
+    }
+    engines
+}
+
+/// Whether a path is that of a program outside every suite.
+pub fn is_loose_program(path: &Path) -> bool {
+    path.is_file() && has_execute_bit(path) && suite_of_file(path).is_none()
+}
+
+/// One of TESTS is a program that has no tests.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "{program} is no GoogleTest binary, as it lacks that library's option names\n    \
+     to test it as an engine: --shell {program}\n    \
+     to describe its tests: see 'runner help suites'",
+    program = .0.display()
+)]
+pub struct NoGoogleTest(PathBuf);
+
+impl NoGoogleTest {
+    /// Finds a program among TESTS that have turned out to select nothing.
+    pub fn among(tests: &[impl AsRef<Path>]) -> Option<Self> {
+        let program = tests
+            .iter()
+            .map(AsRef::as_ref)
+            .find(|path| is_loose_program(path))?;
+        Some(Self(program.to_owned()))
+    }
+}

@@ -1,0 +1,100 @@
+//! The environment of tests.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use crate::request::Request;
+
+/// The variables by which GoogleTest would list or run fewer tests, or hide what they did. Those of Bazel are among
+/// them: `runner` may itself be a test of Bazel.
+const GOOGLE_TEST_VARIABLES: [&str; 12] = [
+    "GTEST_BRIEF",
+    "GTEST_COLOR",
+    "GTEST_FAIL_FAST",
+    "GTEST_FILTER",
+    "GTEST_FLAGFILE",
+    "GTEST_REPEAT",
+    "GTEST_SHARD_INDEX",
+    "GTEST_SHARD_STATUS_FILE",
+    "GTEST_TOTAL_SHARDS",
+    "TESTBRIDGE_TEST_ONLY",
+    "TESTBRIDGE_TEST_RUNNER_FAIL_FAST",
+    "TEST_PREMATURE_EXIT_FILE",
+];
+
+/// The start of the variables that are settings of the runner. They may hold tokens.
+const SETTINGS_PREFIX: &str = "FLOTILLA_RUNNER__";
+
+/// The environment of every test, and of commands that list tests: this process's, without [`GOOGLE_TEST_VARIABLES`], as the
+/// runner itself chooses the tests, and without `FLOTILLA_RUNNER__*`. Unless it is kept, LANG is English (V8 9.2
+/// `base_runner.py`).
+pub fn for_tests(request: &Request, keeps_lang: bool) -> Vec<(OsString, OsString)> {
+    let is_removed = |name: &OsString| {
+        GOOGLE_TEST_VARIABLES.iter().any(|removed| name == removed)
+            || name
+                .as_encoded_bytes()
+                .starts_with(SETTINGS_PREFIX.as_bytes())
+            || !keeps_lang && name == "LANG"
+    };
+    let mut env: Vec<_> = request.environment.variables.to_vec();
+    env.retain(|(name, _)| !is_removed(name));
+    if !keeps_lang {
+        env.push(("LANG".into(), "en_US.UTF-8".into()));
+    }
+    env
+}
+
+/// The variables that tests on peers get: those that affect their output or that of sanitizers, and those of `--env`.
+pub fn for_peers(request: &Request, keeps_lang: bool) -> Vec<(String, String)> {
+    passed_on(request, &request.machines.env, keeps_lang)
+}
+
+/// The variables that tests get away from this process's environment, with those that have these `names`.
+fn passed_on(request: &Request, names: &[String], keeps_lang: bool) -> Vec<(String, String)> {
+    let is_sent = |name: &str| {
+        name.starts_with("LC_")
+            || name.ends_with("SAN_OPTIONS")
+            || name.ends_with("_SYMBOLIZER_PATH")
+            || ["LANG", "TZ"].contains(&name)
+            || names.iter().any(|asked| asked == name)
+    };
+    let text = |(name, value): (OsString, OsString)| {
+        Some((name.into_string().ok()?, value.into_string().ok()?))
+    };
+    let env = for_tests(request, keeps_lang).into_iter().filter_map(text);
+    let mut env: Vec<_> = env.filter(|(name, _)| is_sent(name)).collect();
+    if !env.iter().any(|(name, _)| name == "LANG") {
+        // A peer has a default, which an empty value replaces.
+        env.push(("LANG".into(), String::new()));
+    }
+    env
+}
+
+/// The environment in the sandbox: what tests on peers get, and where programs and libraries are on this machine.
+pub fn for_sandbox(request: &Request, keeps_lang: bool) -> Vec<(OsString, OsString)> {
+    let names = [
+        &request.machines.env[..],
+        &["PATH".into(), "LD_LIBRARY_PATH".into()],
+    ]
+    .concat();
+    let set = passed_on(request, &names, keeps_lang)
+        .into_iter()
+        .filter(|(name, value)| name != "LANG" || !value.is_empty());
+    set.map(|(name, value)| (name.into(), value.into()))
+        .collect()
+}
+
+/// The directories of LD_LIBRARY_PATH. Relative ones start at the root, where tests run.
+pub fn library_path(request: &Request) -> Vec<PathBuf> {
+    let root = &request.subject.root;
+    let value = request
+        .environment
+        .variable("LD_LIBRARY_PATH")
+        .unwrap_or_default();
+    if value.is_empty() {
+        return Vec::new();
+    }
+    std::env::split_paths(value)
+        .map(|dir| root.join(dir))
+        .collect()
+}

@@ -1,0 +1,157 @@
+//! What some options need of the machine before a test runs: Valgrind's script, and directories.
+
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use flotilla_messages::{ExitCode, with_bytes_shown};
+use flotilla_os::process::RunId;
+use flotilla_os::process::scratch::short_temp_dir;
+use flotilla_os::{PathExt, ReadRoot};
+use flotilla_report::refuse_links;
+use flotilla_suites::TreeFeatures;
+
+use crate::request::Invocation;
+
+/// V8's script that runs a command under Valgrind and fails on leaks (V8 3 to 6).
+const RUN_VALGRIND: &str = "tools/run-valgrind.py";
+
+/// Why an option cannot be followed on this machine.
+#[derive(Debug, thiserror::Error)]
+pub enum PreparationError {
+    /// The tree has no script for Valgrind.
+    #[error(
+        "--valgrind needs {RUN_VALGRIND}, which the tree lacks; use --command-prefix='valgrind \
+         --error-exitcode=1' instead"
+    )]
+    Valgrind,
+    /// PATH has no `python`, `python2` or `python3`.
+    #[error("no Python in PATH to run {RUN_VALGRIND}")]
+    Python,
+    /// The directory for coverage does not exist.
+    #[error("invalid --sancov-dir: {} does not exist", .0.display())]
+    CoverageDir(PathBuf),
+    /// Sanitizers get the directory as text.
+    #[error("invalid --sancov-dir: {0} is not UTF-8")]
+    CoverageName(String),
+    /// The directory for temporary files cannot be used.
+    #[error("cannot write temporary files to {} (--temp-dir, NODE_TEST_DIR or TMPDIR): {}", .0.display(), .1)]
+    TempDir(PathBuf, #[source] io::Error),
+}
+
+impl PreparationError {
+    /// Tells a mistake on the command line from a fault of the machine.
+    pub fn exit_code(&self) -> ExitCode {
+        match self {
+            Self::Valgrind | Self::Python | Self::CoverageDir(_) | Self::CoverageName(_) => {
+                ExitCode::Usage
+            }
+            Self::TempDir(..) => ExitCode::Broken,
+        }
+    }
+}
+
+/// Returns the words before each command: Valgrind's script, then those of `--command-prefix`.
+///
+/// # Errors
+/// The script or Python is missing.
+pub fn command_prefix(invocation: &Invocation, root: &Path) -> Result<String, PreparationError> {
+    let prefix = invocation.command_prefix.clone().unwrap_or_default();
+    if !invocation.valgrind {
+        return Ok(prefix);
+    }
+    if !root.join(RUN_VALGRIND).is_file() {
+        return Err(PreparationError::Valgrind);
+    }
+    // V8 calls it `python`, so that name comes first.
+    for python in ["python", "python2", "python3"] {
+        if which::which(python).is_ok() {
+            return Ok(format!("{python} -u {RUN_VALGRIND} {prefix}"));
+        }
+    }
+    Err(PreparationError::Python)
+}
+
+/// Returns the directory for coverage, without links.
+///
+/// # Errors
+/// There is no such directory, or its path is not UTF-8.
+pub fn coverage_dir(named: &Path) -> Result<PathBuf, PreparationError> {
+    let found = named.real_path().ok().filter(|found| found.is_dir());
+    let found = found.ok_or_else(|| PreparationError::CoverageDir(named.to_owned()))?;
+    if found.to_str().is_none() {
+        let shown = with_bytes_shown(found.as_os_str().as_encoded_bytes());
+        return Err(PreparationError::CoverageName(shown.into_owned()));
+    }
+    Ok(found)
+}
+
+/// Creates the directory for temporary files if it was named, and checks it if all tests will need it. Returns its path
+/// without links, because tests compare paths with what `realpath` returns.
+///
+/// # Errors
+/// No file can be written there.
+pub fn temp_dir(
+    invocation: &Invocation,
+    root: &ReadRoot,
+) -> Result<Option<PathBuf>, PreparationError> {
+    let path = match &invocation.temp_dir {
+        Some(named) => named.clone(),
+        None if TreeFeatures::at(root).supplies_temp_dirs => short_temp_dir(),
+        None => return Ok(None),
+    };
+    match try_writing(&path, root) {
+        Ok(real) => Ok(Some(real)),
+        Err(source) => Err(PreparationError::TempDir(path, source)),
+    }
+}
+
+fn try_writing(dir: &Path, root: &ReadRoot) -> io::Result<PathBuf> {
+    refuse_links(root, dir)?;
+    std::fs::create_dir_all(dir)?;
+    // Permissions do not tell: root has them all, even in /proc.
+    let trial = dir.join(format!("flotilla-trial-{}", RunId::random()));
+    let written = std::fs::File::create_new(&trial)?.write_all(b"x");
+    std::fs::remove_file(&trial).and(written)?;
+    dir.real_path()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn valgrind_comes_before_other_words_where_the_tree_has_its_script() {
+        let root = tempfile::tempdir().unwrap();
+        let plain = Invocation {
+            command_prefix: Some("nice".into()),
+            ..Invocation::default()
+        };
+        assert_eq!(command_prefix(&plain, root.path()).unwrap(), "nice");
+        let checked = Invocation {
+            valgrind: true,
+            ..plain
+        };
+        let refused = command_prefix(&checked, root.path()).unwrap_err();
+        assert!(
+            refused.to_string().contains("--command-prefix="),
+            "{refused}"
+        );
+        std::fs::create_dir(root.path().join("tools")).unwrap();
+        std::fs::write(root.path().join(RUN_VALGRIND), "").unwrap();
+        match command_prefix(&checked, root.path()) {
+            Ok(words) => assert!(words.ends_with(" -u tools/run-valgrind.py nice")),
+            Err(error) => assert!(matches!(error, PreparationError::Python)),
+        }
+    }
+
+    #[test]
+    fn coverage_needs_a_directory() {
+        let there = tempfile::tempdir().unwrap();
+        assert_eq!(
+            coverage_dir(there.path()).unwrap(),
+            there.path().canonicalize().unwrap()
+        );
+        let error = coverage_dir(&there.path().join("no")).unwrap_err();
+        assert!(error.to_string().contains("does not exist"));
+    }
+}

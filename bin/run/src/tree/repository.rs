@@ -1,0 +1,89 @@
+//! Finds the repository of a tree, and the commit that it has checked out.
+//!
+//! The commit is read from git's files: every run records it, and to start git would take longer than a short run.
+
+use std::io::{BufRead, BufReader, Read};
+use std::path::Path;
+
+/// The most bytes that are read of a file. Branches come first among packed references.
+const MAX_BYTES: u64 = 1 << 20;
+
+/// Returns the top of the repository that has this file or directory, if one does.
+pub fn repository_of(path: &Path) -> Option<&Path> {
+    path.ancestors().find(|dir| is_repository(dir))
+}
+
+/// Whether a directory is the top of a repository.
+pub fn is_repository(path: &Path) -> bool {
+    path.join(".git").exists()
+}
+
+/// Returns the commit of the checkout that `root` is in. `None` if there is none, or its references are in a reftable.
+pub fn checked_out(root: &Path) -> Option<String> {
+    let top = repository_of(root)?;
+    // In a worktree or a submodule, .git is a file.
+    let git = match lines(&top.join(".git")).next() {
+        Some(link) => top.join(link.strip_prefix("gitdir: ")?),
+        None => top.join(".git"),
+    };
+    let common = git.join(lines(&git.join("commondir")).next().unwrap_or_default());
+    let head = lines(&git.join("HEAD")).next()?;
+    let commit = match head.strip_prefix("ref: ") {
+        None => head,
+        // A tree must not get any other file of this machine into a record.
+        Some(name) if !name.starts_with("refs/heads/") || name.contains("..") => return None,
+        Some(name) => lines(&common.join(name)).next().or_else(|| {
+            lines(&common.join("packed-refs"))
+                .find_map(|line| Some(line.strip_suffix(name)?.strip_suffix(' ')?.to_owned()))
+        })?,
+    };
+    (matches!(commit.len(), 40 | 64) && commit.bytes().all(|byte| byte.is_ascii_hexdigit()))
+        .then_some(commit)
+}
+
+/// Returns the lines of a regular file; none of a link or a pipe.
+fn lines(path: &Path) -> impl Iterator<Item = String> + use<> {
+    let is_regular = path.symlink_metadata().is_ok_and(|found| found.is_file());
+    let file = is_regular.then(|| flotilla_os::open(path).ok()).flatten();
+    file.into_iter().flat_map(|file| {
+        BufReader::new(file.take(MAX_BYTES))
+            .lines()
+            .map_while(Result::ok)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn packed_loose_and_detached_heads_are_found_also_from_a_worktree() {
+        let dir = tempfile::tempdir().unwrap();
+        let after = |file: &str, text: &str| {
+            let path = dir.path().join(file);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, format!("{text}\n")).unwrap();
+            checked_out(&dir.path().join("tree/below"))
+        };
+        let [a, b, c] = ["a", "b", "c"].map(|digit| digit.repeat(40));
+        assert_eq!(after(".git/HEAD", "ref: refs/heads/main"), None);
+        assert_eq!(
+            after(
+                ".git/packed-refs",
+                &format!("{c} refs/heads/mai\n{a} refs/heads/main")
+            ),
+            Some(a)
+        );
+        assert_eq!(after(".git/refs/heads/main", &b), Some(b.clone()));
+        after("tree/.git", "gitdir: ../.git/worktrees/w");
+        after(".git/worktrees/w/commondir", "../..");
+        let head = |text: &str| after(".git/worktrees/w/HEAD", text);
+        assert_eq!((head("ref: refs/heads/main"), head(&c)), (Some(b), Some(c)));
+        assert_eq!(
+            (head("ref: refs/heads/../heads/main"), head("a secret")),
+            (None, None)
+        );
+    }
+}

@@ -1,0 +1,141 @@
+//! What macOS and Windows have in the place of the folder `linux`: no other machines, and no sandbox. Each item has
+//! the signature of its namesake there, and either does nothing or says that it needs Linux.
+
+#![allow(missing_docs, reason = "the namesakes in `linux` have them")]
+
+use std::convert::Infallible;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use flotilla_execution::pool::Permits;
+use flotilla_execution::sandbox::Sandbox;
+use flotilla_messages::{ListCommand, ListOutput, ListRunner, PeerNews, Reporter, StartError};
+use flotilla_report::ReportFiles;
+use flotilla_scheduler::peers::PeerSource;
+use flotilla_suites::Products;
+
+use crate::request::{Machines, NetworkUse, Request};
+use crate::tree::root::TreeRoot;
+
+/// Why there are no peers. A run that wants any is refused earlier.
+pub type NoPeers = Infallible;
+
+/// An option or a command that needs other machines.
+#[derive(Debug, thiserror::Error)]
+#[error("{0} works only on Linux: on this system, all tests run on this machine")]
+pub struct ExecutorsError(pub &'static str);
+
+/// The reason why there is no sandbox.
+#[derive(Debug, thiserror::Error)]
+#[error("the sandbox works only on Linux")]
+pub struct SandboxError;
+
+pub struct NetworkNeeds<'a> {
+    pub request: &'a Request,
+    pub tree: &'a Products,
+    pub root: &'a TreeRoot,
+    pub slots: usize,
+    pub program: &'a Path,
+}
+
+#[derive(Default)]
+pub struct Network {
+    pub why_not: Option<NoPeers>,
+    pub unusable: Vec<PeerNews>,
+}
+
+impl Network {
+    /// Refuses the first setting that asks for other machines. `--no-network` overrules those of a shared `runner.toml`.
+    pub fn new(needs: &NetworkNeeds<'_>) -> Result<Self, ExecutorsError> {
+        let machines = &needs.request.machines;
+        if needs.slots == 0 {
+            return Err(ExecutorsError("--local-jobs=0"));
+        }
+        let Machines { launch, remote, .. } = machines;
+        let options = [
+            (machines.network == NetworkUse::Wanted, "--network"),
+            (!machines.peer.is_empty(), "--peer"),
+            (!launch.ssh.hosts.is_empty(), "--ssh"),
+            (launch.slurm.pilots > 0, "--slurm"),
+            (!launch.commands.is_empty(), "--launch"),
+            (remote.url.is_some(), "--remote"),
+        ];
+        match options.into_iter().find(|(is_set, _)| *is_set) {
+            Some((_, option)) if machines.network != NetworkUse::Off => Err(ExecutorsError(option)),
+            _ => Ok(Self::default()),
+        }
+    }
+
+    pub fn uses_cache(&self, _: &Machines) -> bool {
+        false
+    }
+
+    pub async fn join(&mut self, _: &NetworkNeeds<'_>) -> Result<(), NoPeers> {
+        Ok(())
+    }
+
+    pub fn peer_source(&self) -> Option<Box<dyn PeerSource>> {
+        None
+    }
+
+    pub fn withhold_outputs(&mut self, _: &ReportFiles, _: &Request) {}
+
+    pub fn permits(&self, _max_heavy: usize) -> Option<Arc<Permits>> {
+        None
+    }
+
+    pub fn progress(&self, _root: &Path) -> Option<Box<dyn Reporter>> {
+        None
+    }
+
+    pub fn expected_slots(&self) -> usize {
+        0
+    }
+
+    pub async fn close(self) {}
+}
+
+pub struct MachineSurvey {
+    pub rows: Vec<ExecutorRow>,
+    pub is_lacking: bool,
+}
+
+pub struct ExecutorRow {
+    pub name: String,
+    pub by: &'static str,
+    pub is_used: bool,
+    pub details: String,
+}
+
+pub fn survey(_: &NetworkNeeds<'_>) -> Result<MachineSurvey, ExecutorsError> {
+    Err(ExecutorsError("`runner peers`"))
+}
+
+pub fn home_with_key(_named: Option<PathBuf>, _root: &Path) -> Option<PathBuf> {
+    None
+}
+
+pub async fn sandbox(
+    _: &TreeRoot,
+    _: &Products,
+    _program: &Path,
+) -> Result<Box<dyn Sandbox>, SandboxError> {
+    Err(SandboxError)
+}
+
+#[derive(Debug)]
+pub struct SandboxedCommands;
+
+impl SandboxedCommands {
+    pub fn new(_: &TreeRoot, _: &Request) -> Self {
+        Self
+    }
+
+    pub fn let_read(&mut self, _: Vec<PathBuf>) {}
+}
+
+impl ListRunner for SandboxedCommands {
+    fn run(&self, _: &ListCommand) -> Result<ListOutput, StartError> {
+        Err(SandboxError.into())
+    }
+}

@@ -1,0 +1,121 @@
+//! What the help and the errors of the command line say, and which options a subcommand shows.
+
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{Arg, Command};
+
+use crate::options::{Declared, upper};
+
+/// The headings of `--help`. They group options for the reader, and mean nothing else.
+pub mod heading {
+    pub const REPEATS: &str = "Repeats and reruns";
+    pub const BISECTION: &str = "Bisection";
+    pub const LISTING: &str = "Listing";
+    pub const REPORTS: &str = "Reports";
+    pub const SPECIAL_RUNS: &str = "Special runs";
+    pub const OUTPUT: &str = "Output";
+    pub const OTHER_MACHINES: &str = "Other machines";
+    pub const SELECTION: &str = "Test selection";
+    pub const OLD: &str = "Compatibility with V8's and Node's runners";
+    pub const TREE: &str = "Tree and engine";
+    pub const EXECUTORS: &str = "ssh, Slurm and Remote Execution";
+}
+
+/// The end of `runner --help-all`. The manual page keeps only lines that begin with a blank, and empty ones.
+pub const AFTER_HELP: &str = "\
+TESTS can be
+  mjsunit                        a suite
+  mjsunit/array-sort             a test
+  'webkit/fast/*', '*array*'     a glob
+  array-sort                     alone: the tests whose names contain this
+  d8_default                     a group of suites that the tree defines
+  test/mjsunit/array-sort.js     the path of a test or directory, also in a checkout of test262
+  ./build/unit_tests             a GoogleTest binary
+  fs, 'parallel/test-(fs|os)-*'  in Node.js: a subsystem, or regular expressions
+
+Without TESTS, the group 'default' runs, or every suite if the tree has no groups.
+
+'runner --help' lists the subcommands. If the tree has a suite with the name of one,
+'runner --subcommand NAME' is the subcommand, and 'runner -- NAME' runs the suite.
+
+Exit codes:
+  0  all outcomes were as expected
+  1  unexpected outcomes
+  2  no tests, or an invalid option
+  3  interrupted
+  4  terminated
+  5  internal error, unreadable tree, changed engine, or a report that could not be written";
+
+/// Hides an option unless it has one of these headings.
+pub fn shown_under(arg: Arg, headings: &[&str]) -> Arg {
+    let has_heading = arg
+        .get_help_heading()
+        .is_some_and(|own| headings.contains(&own));
+    let is_shown = has_heading && !arg.is_hide_set();
+    arg.hide(!is_shown)
+}
+
+/// Hides all options of a command but those with these ids.
+pub fn showing_only(command: Command, ids: &[&str]) -> Command {
+    command.mut_args(|arg| {
+        let is_shown = ids.contains(&arg.get_id().as_str());
+        arg.hide(!is_shown)
+    })
+}
+
+/// Options of other runners that this one lacks, separated by blanks, with what to type instead.
+const TIPS: [(&str, &str); 8] = [
+    (
+        "-k -R --gtest_filter",
+        "'runner WORD' runs the tests whose names contain WORD; -E takes an expression",
+    ),
+    ("-x", "--fail-fast stops at the first failure"),
+    (
+        "--no-fail-fast",
+        "--max-fail=0 runs all tests, however many fail",
+    ),
+    (
+        "--last-failed",
+        "--rerun-failed runs the tests that failed last time",
+    ),
+    ("-N --collect-only", "'runner list' lists the tests"),
+    ("--partition", "--shard 2/3 runs a part of the tests"),
+    ("--ignored", "--run-skipped runs skipped tests too"),
+    (
+        "--output-on-failure",
+        "the output of failures is shown anyway; see --show-output",
+    ),
+];
+
+/// Replaces clap's tips for an unknown option: nobody wants to pass one as the name of a test. `settings` are the keys
+/// of `runner.toml`.
+pub fn with_tip(mut error: clap::Error, settings: &[Declared]) -> clap::Error {
+    if error.kind() != ErrorKind::UnknownArgument {
+        return error;
+    }
+    error.remove(ContextKind::Suggested);
+    let option = error.get(ContextKind::InvalidArg).map(ToString::to_string);
+    if let Some(tip) = option.and_then(|option| tip_for(&option, settings)) {
+        error.remove(ContextKind::SuggestedArg);
+        error.insert(
+            ContextKind::Suggested,
+            ContextValue::StyledStrs(vec![tip.into()]),
+        );
+    }
+    error
+}
+
+fn tip_for(option: &str, settings: &[Declared]) -> Option<String> {
+    for (spellings, tip) in TIPS {
+        if spellings.split(' ').any(|known| known == option) {
+            return Some(tip.into());
+        }
+    }
+    let key = option.strip_prefix("--")?;
+    let setting = settings
+        .iter()
+        .find(|setting| setting.rule.key_only && setting.key() == key)?;
+    let variable = upper(&setting.key());
+    Some(format!(
+        "{key} is a key of runner.toml; for one run, set FLOTILLA_RUNNER__{variable}"
+    ))
+}

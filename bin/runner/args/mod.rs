@@ -1,0 +1,274 @@
+//! The command line, grouped by task. Where V8 has an unusual name for an option, that is an alias.
+//!
+//! These types only hold what was typed. What it means is decided in [`resolve`](super::resolve).
+
+pub mod executors;
+pub mod help;
+pub mod inert;
+pub mod modes;
+mod recorded;
+pub mod settings;
+#[cfg(test)]
+mod spelling_tests;
+pub mod tree;
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use clap::{ArgAction, ArgMatches, FromArgMatches, Parser, ValueEnum};
+use flotilla_run::request::looks_like_run;
+use flotilla_suites::Shard;
+
+use self::executors::ExecutorArgs;
+use self::help::{AFTER_HELP, heading};
+use self::inert::InertArgs;
+use self::modes::{CommandArgs, Control, Special};
+use self::settings::Settings;
+use self::tree::{BuildArgs, BuildFlags, TreeArgs};
+use crate::manual;
+
+/// All subcommands.
+pub const SUBCOMMANDS: [&str; 16] = [
+    "run",
+    "list",
+    "init",
+    "host",
+    "why",
+    "runs",
+    "history",
+    "bisect",
+    "diff",
+    "peers",
+    "verify",
+    "worker",
+    "shell",
+    "completions",
+    "man",
+    "help",
+];
+
+options! {
+    /// Flotilla's test runner: runs a JavaScript engine's test suites, on one machine or many.
+    #[derive(Clone, Debug, Default, Parser)]
+    #[command(
+        name = "runner",
+        version = manual::version(),
+        override_usage = "runner [OPTIONS] [TESTS]...\n       runner COMMAND ...",
+        max_term_width = 110,
+        args_override_self = true,
+        // As Python's optparse does, which V8 uses.
+        infer_long_args = true,
+        after_help = AFTER_HELP
+    )]
+    pub struct Args {
+        /// Tests to select: suites, tests, globs, groups or paths.
+        [harmless] #[arg(value_name = "TESTS")]
+        pub tests: Vec<OsString>,
+
+        /// Read further TESTS from this file, one on each line; # starts a comment.
+        [path] #[arg(long, value_name = "FILE", help_heading = heading::SELECTION)]
+        pub test_list: Option<PathBuf>,
+
+        /// Do not run these tests; takes the same forms as TESTS. Can be repeated.
+        [harmless] #[arg(long, value_name = "TESTS", help_heading = heading::SELECTION)]
+        pub exclude: Vec<OsString>,
+
+        /// Run only tests that match this expression, such as 'suite(mjsunit) and not slow'; see runner help filter.
+        /// Can be repeated: a test must match every expression.
+        [harmless] #[arg(short = 'E', long, value_name = "EXPR", help_heading = heading::SELECTION)]
+        pub filter: Vec<String>,
+
+        /// The tree, and which of its settings count.
+        [group] #[command(flatten)]
+        pub tree: TreeArgs,
+
+        /// The builds to test.
+        [group] #[command(flatten)]
+        pub builds: BuildArgs,
+
+        /// How the build was configured.
+        [group] #[command(flatten)]
+        pub made: BuildFlags,
+
+        /// How often tests run.
+        [group] #[command(flatten)]
+        pub control: Control,
+
+        /// Run the Nth of M shards, counted from 1, as in 2/3.
+        [harmless]
+        #[arg(long, value_name = "N/M", value_parser = shard, conflicts_with_all = ["shard_count", "node_shard"], help_heading = heading::SELECTION)]
+        pub shard: Option<Shard>,
+
+        /// Split the tests into N shards; --shard-run selects the one to run.
+        [harmless] #[arg(long, value_name = "N", requires = "shard_run", help_heading = heading::SELECTION)]
+        pub shard_count: Option<u32>,
+
+        /// Run the Nth shard, counted from 1. The variables GTEST_TOTAL_SHARDS and GTEST_SHARD_INDEX (from 0)
+        /// override both options.
+        [harmless] #[arg(long, value_name = "N", requires = "shard_count", help_heading = heading::SELECTION)]
+        pub shard_run: Option<u32>,
+
+        /// Options that shape the commands of tests.
+        [group] #[command(flatten)]
+        pub commands: CommandArgs,
+
+        /// Run the Nth of M shards, counted from 0.
+        [harmless]
+        #[arg(short = 'r', long = "run", value_name = "N,M", value_parser = node_shard, conflicts_with = "shard_count", help_heading = "Node.js")]
+        pub node_shard: Option<Shard>,
+
+        /// List tests instead of running them. Some suites run a command for that, which -v prints.
+        [harmless] #[arg(long, help_heading = heading::LISTING)]
+        pub list: bool,
+
+        /// Output format of --list, which this option implies.
+        [harmless] #[arg(long, value_name = "FORMAT", help_heading = heading::LISTING)]
+        pub list_format: Option<ListFormat>,
+
+        /// Print the sources of tests instead of running them.
+        [harmless] #[arg(long, help_heading = heading::LISTING)]
+        pub cat: bool,
+
+        /// Options that runner.toml may set as well.
+        [group] #[command(flatten)]
+        pub settings: Settings,
+
+        /// Options for ssh, Slurm and Remote Execution.
+        [group] #[command(flatten)]
+        pub executors: ExecutorArgs,
+
+        /// Before the run, print how many tests are expected to pass, fail and so on. With --list, run nothing.
+        [harmless] #[arg(long, help_heading = heading::OUTPUT)]
+        pub report: bool,
+
+        /// Before the run, print status file rules that match no test. With --list, run nothing.
+        [harmless] #[arg(long, help_heading = heading::OUTPUT)]
+        pub warn_unused: bool,
+
+        /// Run only the variants stress and default, and skip tests that are slow or may pass or fail.
+        [harmless] #[arg(long, conflicts_with = "variants", help_heading = heading::SELECTION)]
+        pub quickcheck: bool,
+
+        /// Directory with this machine's identity (see peerd) [default: FLOTILLA_HOME, or flotilla in the user's data
+        /// directory].
+        [network] #[arg(long, value_name = "DIR", help_heading = heading::OTHER_MACHINES)]
+        pub home: Option<PathBuf>,
+
+        /// Print each command before it runs.
+        [harmless] #[arg(short, long, help_heading = heading::OUTPUT)]
+        pub verbose: bool,
+
+        /// Start tests in random order; SEED repeats an earlier order [default: a new seed].
+        [harmless] #[arg(long, value_name = "SEED", require_equals = true, conflicts_with_all = ["list", "list_format", "cat"], help_heading = "Execution")]
+        pub shuffle: Option<Option<u32>>,
+
+        /// Options for special runs.
+        [group] #[command(flatten)]
+        pub special: Special,
+
+        /// Print how to fetch the data that suites lack, and then run the tests.
+        [harmless] #[arg(long, help_heading = heading::OLD)]
+        pub download_data: bool,
+
+        /// Same as --download-data, but run no tests.
+        [harmless] #[arg(long, help_heading = heading::OLD)]
+        pub download_data_only: bool,
+
+        /// Same as --variants=default,nocrankshaft.
+        [harmless]
+        #[arg(long, alias = "nostress", help_heading = heading::OLD,
+              conflicts_with_all = ["stress_only", "variants", "no_variants", "exhaustive_variants", "quickcheck"])]
+        pub no_stress: bool,
+
+        /// Same as --variants=stress.
+        [harmless]
+        #[arg(long, conflicts_with_all = ["variants", "no_variants", "exhaustive_variants", "quickcheck"], help_heading = heading::OLD)]
+        pub stress_only: bool,
+
+        /// The options of V8's and Node's runners that have no effect.
+        [none] #[command(flatten)]
+        pub inert: InertArgs,
+
+        /// Print all options, also those without effect.
+        [harmless] #[arg(long, action = ArgAction::HelpLong, help_heading = heading::OUTPUT)]
+        pub help_all: Option<bool>,
+    }
+}
+
+fn shard(text: &str) -> Result<Shard, &'static str> {
+    let numbers = text
+        .split_once('/')
+        .and_then(|(n, m)| Some((n.parse().ok()?, m.parse().ok()?)));
+    numbers
+        .and_then(|(n, m)| Shard::new(n, m))
+        .ok_or("expected N/M with N from 1 to M, such as 2/3")
+}
+
+fn node_shard(text: &str) -> Result<Shard, &'static str> {
+    let numbers = text
+        .split_once(',')
+        .and_then(|(n, m)| Some((n.parse::<u32>().ok()?, m.parse().ok()?)));
+    numbers
+        .and_then(|(n, m)| Shard::new(n.checked_add(1)?, m))
+        .ok_or("expected N,M with N less than M, such as 0,4")
+}
+
+/// How `--list` prints.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum ListFormat {
+    /// One line per test: `suite/name (variant)`.
+    Text,
+    /// One JSON object per line, including skipped tests.
+    Json,
+}
+
+/// Returns a command line with `--shuffle 5`, `--warm 100` and `--rerun-failed 12` as one word each: clap cannot tell a
+/// number or a run from a suite.
+pub fn joined(given: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
+    let mut words: Vec<OsString> = Vec::new();
+    for word in given {
+        let is_number = word
+            .to_str()
+            .is_some_and(|word| word.parse::<u32>().is_ok());
+        let is_value = match words.last().and_then(|option| option.to_str()) {
+            Some("--shuffle" | "--warm") => is_number,
+            Some("--rerun-failed") => looks_like_run(&word),
+            _ => false,
+        };
+        match words.last_mut() {
+            Some(option) if is_value => option.extend(["=".into(), word]),
+            _ => words.push(word),
+        }
+    }
+    words
+}
+
+/// Reads the values of a command line that clap has accepted.
+pub fn from_matches<A: FromArgMatches>(matches: &ArgMatches) -> A {
+    A::from_arg_matches(matches).unwrap_or_else(|error| error.exit())
+}
+
+/// Returns the value of an option among words that cannot be parsed yet, in either spelling.
+pub fn value_among(words: &[OsString], option: &str) -> Option<OsString> {
+    let mut words = words.iter().take_while(|word| *word != "--");
+    while let Some(word) = words.next() {
+        match word.as_encoded_bytes().strip_prefix(option.as_bytes()) {
+            Some([]) => return words.next().cloned(),
+            Some([b'=', value @ ..]) => return Some(flotilla_os::os_string(value)),
+            _ => {}
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    use super::*;
+
+    #[test]
+    fn the_command_line_is_well_formed() {
+        Args::command().debug_assert();
+    }
+}

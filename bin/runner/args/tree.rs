@@ -1,0 +1,124 @@
+//! Options that only the command line has, and that choose the tree and its builds.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use serde::{Deserialize, Serialize};
+
+use super::help::heading;
+
+options! {
+    /// Options that choose the tree, and which of its settings count.
+    #[derive(Clone, Debug, Default, Args, Deserialize, Serialize)]
+    #[serde(rename_all = "kebab-case", default)]
+    pub struct TreeArgs {
+        /// Root of the tree [default: this directory or the nearest one above that looks like a test tree].
+        [program] #[arg(long, value_name = "DIR", help_heading = heading::TREE)]
+        #[serde(with = "crate::options::paths")]
+        pub root: Option<PathBuf>,
+
+        /// Do not read runner.toml.
+        [harmless] #[arg(long, help_heading = heading::TREE)]
+        pub no_config: bool,
+
+        /// For a tree that you do not trust: refuse the settings in its runner.toml that choose programs or peers, and
+        /// follow no links that leave it. Unless --sandbox is given, do not run the tree's Python either, and for
+        /// --list and --cat do not run its commands that list tests. The tests themselves still run with your rights;
+        /// --sandbox confines them.
+        [harmless] #[arg(long, help_heading = heading::TREE)]
+        pub untrusted_tree: bool,
+
+        /// Apply [profile.NAME] in runner.toml, which overrides the file's other settings [env:
+        /// FLOTILLA_RUNNER__PROFILE].
+        [program] #[arg(long, value_name = "NAME", conflicts_with = "no_config", help_heading = heading::TREE)]
+        pub profile: Option<String>,
+    }
+}
+
+options! {
+    /// Options that choose builds, besides `--outdir`, `--arch` and `--mode`.
+    #[derive(Clone, Debug, Default, Args, Deserialize, Serialize)]
+    #[serde(rename_all = "kebab-case", default)]
+    #[command(next_help_heading = heading::TREE)]
+    pub struct BuildArgs {
+        /// Architectures with modes, separated by commas, such as x64.release,ia32.debug.
+        [program] #[arg(long, value_name = "ARCH.MODE", conflicts_with_all = ["arch", "mode"])]
+        pub arch_and_mode: Option<String>,
+        /// Use the latest build in out.gn.
+        [program] #[arg(long, conflicts_with_all = ["outdir", "buildbot"])]
+        pub gn: bool,
+        /// Look for builds in OUTDIR/MODE, with MODE as given (Release), as on V8's bots.
+        [program] #[arg(long)]
+        pub buildbot: bool,
+    }
+}
+
+options! {
+    /// The options, each spelled as in V8.
+    #[derive(Clone, Debug, Default, Args, Deserialize, Serialize)]
+    #[serde(rename_all = "kebab-case", default)]
+    #[command(next_help_heading = "Build flags, if there is no v8_build_config.json")]
+    pub struct BuildFlags {
+        /// The build has AddressSanitizer.
+        [harmless] #[arg(long)]
+        asan: bool,
+        /// The build has MemorySanitizer.
+        [harmless] #[arg(long)]
+        msan: bool,
+        /// The build has ThreadSanitizer.
+        [harmless] #[arg(long)]
+        tsan: bool,
+        /// The build has UndefinedBehaviorSanitizer's vptr checks.
+        [harmless] #[arg(long)]
+        ubsan_vptr: bool,
+        /// The build has control-flow integrity checks.
+        [harmless] #[arg(long)]
+        cfi_vptr: bool,
+        /// The build has no internationalization support.
+        [harmless] #[arg(long, alias = "noi18n")]
+        no_i18n: bool,
+        /// The build has no startup snapshot.
+        [harmless] #[arg(long, alias = "nosnap")]
+        no_snap: bool,
+        /// The build has DCHECKs in release mode.
+        [harmless] #[arg(long)]
+        dcheck_always_on: bool,
+        /// The build verifies that runs are predictable.
+        [harmless] #[arg(long)]
+        predictable: bool,
+        /// The build measures coverage with gcov. This only selects rules in status files; it does not turn coverage
+        /// on.
+        [harmless] #[arg(long)]
+        gcov_coverage: bool,
+        /// The build is for ARM without VFP3. Also applies to builds with v8_build_config.json.
+        [harmless] #[arg(long)]
+        pub novfp3: bool,
+        /// Also run the tests that status files skip on simulators of other processors, because they are slow there.
+        [harmless] #[arg(long, help_heading = heading::SELECTION)]
+        pub dont_skip_slow_simulator_tests: bool,
+    }
+}
+
+impl BuildFlags {
+    /// Returns the names of those that were given, as far as they say how the build was made.
+    pub fn made_with(&self) -> Vec<&'static str> {
+        let mut given = Vec::new();
+        for (is_given, name) in [
+            (self.asan, "asan"),
+            (self.msan, "msan"),
+            (self.tsan, "tsan"),
+            (self.ubsan_vptr, "ubsan-vptr"),
+            (self.cfi_vptr, "cfi-vptr"),
+            (self.no_i18n, "no-i18n"),
+            (self.no_snap, "no-snap"),
+            (self.dcheck_always_on, "dcheck-always-on"),
+            (self.predictable, "predictable"),
+            (self.gcov_coverage, "gcov-coverage"),
+        ] {
+            if is_given {
+                given.push(name);
+            }
+        }
+        given
+    }
+}

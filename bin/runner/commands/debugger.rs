@@ -1,0 +1,148 @@
+//! `--debugger`: runs the one selected test in a debugger.
+
+use flotilla_execution::pool::{DebuggingError, debug};
+use flotilla_messages::{CaseId, Cases, ExitCode, System, Unrunnable};
+use flotilla_os::ReadRoot;
+use flotilla_os::interrupts::InterruptWatch;
+use flotilla_os::process::Launcher;
+use flotilla_report::Console;
+use flotilla_run::helper_commands::{reaper_command, shell_command};
+use flotilla_run::tree::environment;
+use flotilla_run::{Intent, Request, plan};
+use flotilla_suites::syntax::shlex::{self, SplitError};
+
+use super::error::CommandError;
+
+/// Maximum number of selected tests that are named.
+const MAX_NAMED: usize = 5;
+
+/// Why no test runs in a debugger.
+#[derive(Debug, thiserror::Error)]
+enum DebuggerError {
+    /// The words of the option cannot be split.
+    #[error("invalid --debugger='{words}': {source}")]
+    Words {
+        /// The option's value.
+        words: String,
+        /// What is wrong.
+        source: SplitError,
+    },
+    /// The option has no words.
+    #[error("--debugger needs a program, such as \"gdb --args\"")]
+    Empty,
+    /// Not exactly one test is selected; the text says which are.
+    #[error("--debugger runs a single test, but {0}")]
+    Selection(String),
+    /// The test has no command.
+    #[error("cannot run the test: {}", .0.reason)]
+    Unrunnable(Box<Unrunnable>),
+    /// The debugger does not run.
+    #[error(transparent)]
+    Debugging(#[from] DebuggingError),
+}
+
+impl From<DebuggerError> for CommandError {
+    fn from(error: DebuggerError) -> Self {
+        let code = match error {
+            DebuggerError::Words { .. } | DebuggerError::Empty | DebuggerError::Selection(_) => {
+                ExitCode::Usage
+            }
+            DebuggerError::Unrunnable(_) | DebuggerError::Debugging(_) => ExitCode::Broken,
+        };
+        Self::Own(Box::new(error), code)
+    }
+}
+
+/// Splits the option's value into words.
+///
+/// # Errors
+/// [`DebuggerError::Words`], [`DebuggerError::Empty`]
+fn words(value: &str) -> Result<Vec<String>, DebuggerError> {
+    match shlex::split_for(System::HOST, value) {
+        Ok(words) if words.is_empty() => Err(DebuggerError::Empty),
+        Ok(words) => Ok(words),
+        Err(source) => Err(DebuggerError::Words {
+            words: value.to_owned(),
+            source,
+        }),
+    }
+}
+
+/// Returns the only one of these tests.
+fn only(cases: &dyn Cases, request: &Request, debugger: &str) -> Result<CaseId, DebuggerError> {
+    let mut entries = cases.entries();
+    let first: Vec<CaseId> = entries
+        .by_ref()
+        .take(MAX_NAMED)
+        .map(|entry| entry.id)
+        .collect();
+    let names: Vec<String> = match first[..] {
+        [] => return Err(DebuggerError::Selection("none is selected".into())),
+        [id] => return Ok(id),
+        _ => first.iter().map(|id| cases.name(*id).to_string()).collect(),
+    };
+    let more = entries.count();
+    let mut text = format!(
+        "{} are selected:\n  {}",
+        names.len() + more,
+        names.join("\n  ")
+    );
+    if more > 0 {
+        text.push_str(&format!("\n  ... and {more} more"));
+    }
+    let command = request.test_command(&names[0], &["--debugger", debugger]);
+    Err(DebuggerError::Selection(format!(
+        "{text}\nSelect one by its name: {command}"
+    )))
+}
+
+/// Runs the only test of a request after the words of `debugger`, with the terminal. Returns 0 when the debugger has ended.
+/// Once that runs, `signals` leaves SIGINT to it.
+pub fn main(
+    debugger: &str,
+    request: &Request,
+    signals: &InterruptWatch,
+) -> Result<ExitCode, CommandError> {
+    let words = words(debugger)?;
+    let plan = plan(request, Intent::Check)?;
+    let case = plan
+        .cases
+        .case(only(&*plan.cases, request, debugger)?)
+        .map_err(DebuggerError::Unrunnable)?;
+    let program = request.environment.program.path()?;
+    let variables = environment::for_tests(request, plan.products.keeps_lang());
+    let launcher = Launcher::new(ReadRoot::clone(&plan.root), variables);
+    let name = case.name.to_string();
+    signals.leave_interrupts();
+    let status = debug(
+        &words,
+        case,
+        &launcher,
+        &shell_command(program),
+        &reaper_command(program),
+    );
+    let status = status.map_err(DebuggerError::Debugging)?;
+    Console::monochrome().line(&format!(
+        "{name} ran in the debugger ({status}); no result is recorded."
+    ));
+    Ok(ExitCode::Success)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn words_are_those_of_a_shell() {
+        assert_eq!(
+            words("gdb -ex 'b main' --args").unwrap(),
+            ["gdb", "-ex", "b main", "--args"]
+        );
+        let error = words("gdb 'x").unwrap_err();
+        assert_eq!(
+            error.to_string(),
+            "invalid --debugger='gdb 'x': a quotation mark is not closed"
+        );
+        assert!(matches!(words(" "), Err(DebuggerError::Empty)));
+    }
+}

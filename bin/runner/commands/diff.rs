@@ -1,0 +1,73 @@
+//! `runner diff OLD.json NEW.json`: how the tests' results changed from one run to another.
+
+use std::path::{Path, PathBuf};
+
+use clap::{ArgMatches, Command, CommandFactory, Parser};
+use flotilla_messages::ExitCode;
+use flotilla_report::diff::{Results, ResultsError};
+use flotilla_run::request::{Environment, looks_like_run};
+
+use super::error::CommandError;
+use super::runs::{compare_last, print_difference};
+use crate::runner::args::from_matches;
+
+options! {
+    /// Compares the results of two runs: files written by --json-report, or by any version of V8's own runner.
+    #[derive(Debug, Parser)]
+    #[command(
+        name = "runner diff",
+        bin_name = "runner diff",
+        max_term_width = 110,
+        after_help = "Tests are compared by their actual outcomes: XFAIL is an expected failure, XPASS an unexpected pass. A new or \
+                      changed expectation alone is not a failure.\n\n\
+                      Files of V8's own runner contain only tests that failed. Notes in the output name such gaps.\n\n\
+                      Exit codes:\n  \
+                      0  no newly failing tests\n  \
+                      1  a test fails that passed before, or that did not run before and is not expected to fail\n  \
+                      2  a file cannot be read, or an option is invalid\n  \
+                      3  no newly failing tests were seen, but a run is incomplete, or the runs selected different tests"
+    )]
+    pub(crate) struct Diff {
+        /// Results of the earlier run [default: the last two recorded runs, as runner runs diff].
+        [path] #[arg(requires = "new")]
+        old: Option<PathBuf>,
+
+        /// Results of the later run.
+        [path] new: Option<PathBuf>,
+
+        /// Print a JSON object instead of text.
+        [harmless] #[arg(long)]
+        json: bool,
+    }
+}
+
+/// Returns the command line of `runner diff`.
+pub fn command() -> Command {
+    Diff::command()
+}
+
+/// Runs the command. Returns the exit code.
+pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode, CommandError> {
+    let diff: Diff = from_matches(matches);
+    let (Some(old), Some(new)) = (&diff.old, &diff.new) else {
+        return compare_last(diff.json, environment);
+    };
+    compare(old, new, diff.json).or_else(|error| {
+        notice!("runner: {error}");
+        if [old, new]
+            .iter()
+            .any(|path| looks_like_run(path.as_os_str()))
+        {
+            notice!("runner: to compare recorded runs, use 'runner runs diff'");
+        }
+        Ok(ExitCode::Usage)
+    })
+}
+
+fn compare(old: &Path, new: &Path, json: bool) -> Result<ExitCode, ResultsError> {
+    Ok(print_difference(
+        &Results::read(old)?,
+        &Results::read(new)?,
+        json,
+    ))
+}

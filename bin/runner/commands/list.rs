@@ -1,0 +1,482 @@
+//! `--list` and `--cat`: print the tests without running them.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::fmt::Write as _;
+use std::io::{self, BufWriter, Write};
+use std::path::Path;
+use std::sync::mpsc;
+use std::thread;
+
+use clap::{ArgAction, ArgMatches, Command, CommandFactory};
+use flotilla_messages::name::typed;
+use flotilla_messages::{
+    Arg, CaseId, Cases, ExitCode, Forecast, Judge, NodeJudge, ProcessSetup, RunHeader, Skip,
+    TestCase, history_key,
+};
+use flotilla_report::printable::for_stdout;
+use flotilla_run::plan::{HeaderParts, PrintedNames, header};
+use flotilla_run::request::LastRun;
+use flotilla_run::tree::left_out::REFUSED;
+use flotilla_run::{Intent, Request, plan};
+use flotilla_suites::{Listed, Products};
+use serde::Serialize;
+
+use super::error::CommandError;
+use crate::runner::args::help::{heading, shown_under};
+use crate::runner::args::{Args, ListFormat, from_matches};
+use crate::runner::resolve::Listing;
+
+/// The number of tests that pass from the thread that lists them to the one that prints them at a time.
+const BATCH: usize = 1024;
+
+/// Returns the command line of `runner list`: that of a run, with `--json`. Its help shows only the options that choose tests.
+pub fn command() -> Command {
+    let json = clap::Arg::new("json")
+        .long("json")
+        .action(ArgAction::SetTrue)
+        .help_heading(heading::LISTING);
+    Args::command()
+        .name("runner list")
+        .bin_name("runner list")
+        .override_usage("runner list [OPTIONS] [TESTS]...")
+        .about("Lists the tests that a run with these options would run")
+        .arg(json.help("Print one JSON object per line, for skipped tests too"))
+        .mut_args(|arg| shown_under(arg, &[heading::LISTING, heading::SELECTION, heading::TREE]))
+}
+
+/// Returns the options of a run that the command line of `runner list` stands for.
+pub fn args(matches: &ArgMatches) -> Args {
+    let args: Args = from_matches(matches);
+    if matches.get_flag("json") {
+        return Args {
+            list_format: Some(ListFormat::Json),
+            ..args
+        };
+    }
+    args
+}
+
+/// Prints the tests of a request. Returns the exit code.
+pub fn main(listing: Listing, request: &Request) -> Result<ExitCode, CommandError> {
+    let plan = plan(request, Intent::List)?;
+    let products = &plan.products;
+    let printed = match listing {
+        Listing::Sources => sources(products),
+        Listing::Overview(format) => {
+            let console = request.outputs.console.clone().unwrap_or_default();
+            let parts = HeaderParts {
+                rules: false,
+                forecast: console.report,
+                unused: console.warn_unused,
+            };
+            overview(&header(products, parts), format)
+        }
+        Listing::Tests { format, is_ordered } => {
+            let keys = plan.rerun.as_ref().map(LastRun::keys);
+            let order = if is_ordered {
+                plan.order_of_starts(request)?
+            } else {
+                None
+            };
+            tests(
+                products,
+                format,
+                Selected {
+                    keys: keys.as_ref(),
+                    names: &plan.names,
+                    order: order.as_deref(),
+                },
+            )
+        }
+    };
+    printed.map_err(CommandError::List)?;
+    Ok(if products.gaps().refused.is_empty() {
+        ExitCode::Success
+    } else {
+        REFUSED
+    })
+}
+
+/// One line of `--list-format json`.
+#[derive(Serialize)]
+struct ListedTest<'a> {
+    suite: &'a str,
+    name: &'a str,
+    variant: Option<&'a str>,
+    argv: Vec<Cow<'a, str>>,
+    env: &'a BTreeMap<String, String>,
+    timeout: f64,
+    expected: Vec<&'static str>,
+    slow: bool,
+    heavy: bool,
+    /// Only for Node's tests.
+    #[serde(flatten)]
+    of_node: Option<NodeDetails<'a>>,
+    skipped: Skipped<'a>,
+    id: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    judge: Option<Judged<'a>>,
+    expected_file: Option<String>,
+    reason: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    doubt: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<&'a str>,
+}
+
+/// What Node's tests have besides their command.
+#[derive(Serialize)]
+struct NodeDetails<'a> {
+    serial: bool,
+    flaky: bool,
+    unset_env: &'a [String],
+    /// The variables that get their values when the test starts.
+    supplied_env: Vec<&'a str>,
+    input: Option<String>,
+    address_space: Option<u64>,
+    no_core: bool,
+}
+
+impl<'a> NodeDetails<'a> {
+    fn new(case: &'a TestCase, process: &'a ProcessSetup) -> Self {
+        Self {
+            serial: case.serial,
+            flaky: case.marked_flaky.is_some(),
+            unset_env: &case.unset_env,
+            supplied_env: process
+                .supplied
+                .iter()
+                .map(|(name, _)| name.as_str())
+                .collect(),
+            input: process.input().map(Arg::relative),
+            address_space: process.address_space,
+            no_core: process.no_core,
+        }
+    }
+}
+
+/// The judge of a test, with the parameters that differ between tests of a suite.
+#[derive(Default, Serialize)]
+struct Judged<'a> {
+    kind: &'static str,
+    /// Templates and filecheck: whether the test must fail.
+    fails: Option<bool>,
+    /// test262: the error it must end with.
+    exception: Option<&'a str>,
+    /// Whether the outcome is inverted: the test passes if it fails.
+    negative: Option<bool>,
+    /// test262: whether it must print that it is complete.
+    r#async: Option<bool>,
+}
+
+impl<'a> Judged<'a> {
+    fn new(judge: &'a Judge) -> Self {
+        let plain = |kind| Self {
+            kind,
+            ..Self::default()
+        };
+        match judge {
+            Judge::ExitCode | Judge::ExitCodes(_) => plain("exit code"),
+            Judge::Template { fails, .. } => Self {
+                fails: Some(*fails),
+                ..plain("template")
+            },
+            Judge::Lines { .. } => plain("lines"),
+            Judge::FileCheck { fails, .. } => Self {
+                fails: *fails,
+                ..plain("filecheck")
+            },
+            Judge::Exception {
+                expected,
+                negative,
+                must_complete,
+            } => Self {
+                exception: expected.as_deref(),
+                negative: Some(*negative),
+                r#async: Some(*must_complete),
+                ..plain("exception")
+            },
+            Judge::Phrases { negative, .. } => Self {
+                negative: Some(*negative),
+                ..plain("phrases")
+            },
+            Judge::GrokDump | Judge::PlausibleGrokDump => plain("mkgrokdump"),
+            // This is what V8's runner has for its unit tests.
+            Judge::Checks(checks) if checks.google_test.is_some() => plain("exit code"),
+            Judge::Checks(_) => plain("checks"),
+            Judge::Test262 {
+                negative,
+                asynchronous,
+                ..
+            } => Self {
+                exception: negative.as_ref().map(|negative| negative.kind.as_str()),
+                r#async: Some(*asynchronous),
+                ..plain("test262")
+            },
+            Judge::Node(NodeJudge {
+                negative, template, ..
+            }) => {
+                let kind = template.as_ref().map_or("exit code", |it| {
+                    if it.terminal { "terminal" } else { "template" }
+                });
+                Self {
+                    negative: Some(*negative),
+                    ..plain(kind)
+                }
+            }
+            Judge::Allocations { .. } => plain("allocations"),
+        }
+    }
+}
+
+/// The rule that skips the test, else `false`.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Skipped<'a> {
+    No(bool),
+    By {
+        rule: &'a str,
+        condition: &'a str,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        file: Option<&'a Path>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        line: Option<usize>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        reason: Option<&'a str>,
+    },
+}
+
+/// The tests to list.
+#[derive(Clone, Copy)]
+struct Selected<'a> {
+    /// If given, only tests with these history keys that are not skipped.
+    keys: Option<&'a HashSet<u64>>,
+    /// The variants to which tests are limited.
+    names: &'a PrintedNames,
+    /// If given, the order of the tests that are not skipped. The others come last.
+    order: Option<&'a [CaseId]>,
+}
+
+/// Prints the tests.
+///
+/// # Errors
+/// Writing to standard output failed.
+fn tests(tree: &Products, format: ListFormat, selected: Selected<'_>) -> io::Result<()> {
+    let mut out = BufWriter::with_capacity(64 << 10, io::stdout().lock());
+    let wanted = |listed: &Listed| {
+        if !selected.names.allow_id(tree, listed.id) {
+            return false;
+        }
+        let Some(keys) = selected.keys else {
+            return true;
+        };
+        let id = match tree.listed_case(listed.id) {
+            Ok(case) => case.id,
+            Err(unrunnable) => unrunnable.id,
+        };
+        listed.skipped.is_none() && keys.contains(&history_key(&id))
+    };
+    let mut listing: Box<dyn Iterator<Item = Listed> + Send> =
+        Box::new(tree.listing().filter(wanted));
+    if let Some(order) = selected.order {
+        let places: HashMap<CaseId, usize> = order.iter().copied().zip(0..).collect();
+        let mut all: Vec<Listed> = listing.collect();
+        all.sort_by_cached_key(|listed| places.get(&listed.id).copied().unwrap_or(usize::MAX));
+        listing = Box::new(all.into_iter());
+    }
+    match format {
+        ListFormat::Text => {
+            let mut line = String::new();
+            ahead(listing, |listed| text(tree, &listed, &mut line, &mut out))?;
+        }
+        // Not ahead: a case is made from the source that the listing has just read.
+        ListFormat::Json => listing.try_for_each(|listed| json(tree, &listed, &mut out))?,
+    }
+    out.flush()
+}
+
+/// Calls `print` with each test, while another thread lists the next ones: for test262, both take about as long.
+fn ahead(
+    mut listing: impl Iterator<Item = Listed> + Send,
+    print: impl FnMut(Listed) -> io::Result<()>,
+) -> io::Result<()> {
+    thread::scope(|scope| {
+        let (batches, listed) = mpsc::sync_channel(4);
+        let list = move || {
+            let all = std::iter::repeat_with(|| listing.by_ref().take(BATCH).collect::<Vec<_>>());
+            // This fails only after `print` has.
+            let _ = all
+                .take_while(|batch| !batch.is_empty())
+                .try_for_each(|batch| batches.send(batch));
+        };
+        thread::Builder::new()
+            .name("lister".into())
+            .spawn_scoped(scope, list)?;
+        listed.into_iter().flatten().try_for_each(print)
+    })
+}
+
+/// Prints the name of a test. `line` is kept for its allocation.
+fn text(
+    tree: &Products,
+    listed: &Listed,
+    line: &mut String,
+    out: &mut impl Write,
+) -> io::Result<()> {
+    if listed.skipped.is_some() {
+        return Ok(());
+    }
+    let Some(name) = tree.name_of(listed.id) else {
+        return Ok(());
+    };
+    line.clear();
+    write!(line, "{name}").map_err(io::Error::other)?;
+    out.write_all(for_stdout(line).as_bytes())?;
+    out.write_all(b"\n")
+}
+
+fn json(tree: &Products, listed: &Listed, out: &mut impl Write) -> io::Result<()> {
+    let none = BTreeMap::new();
+    let skipped = match &listed.skipped {
+        None => Skipped::No(false),
+        Some(Skip {
+            rule,
+            condition,
+            place,
+            reason,
+            ..
+        }) => Skipped::By {
+            rule,
+            condition,
+            file: place.as_ref().map(|(file, _)| file.as_path()),
+            line: place.as_ref().map(|(_, line)| *line),
+            reason: reason.as_deref(),
+        },
+    };
+    match tree.listed_case(listed.id) {
+        Ok(case) => write(
+            &ListedTest {
+                skipped,
+                heavy: listed.heavy,
+                ..line(&case)
+            },
+            out,
+        ),
+        Err(unrunnable) => write(
+            &ListedTest {
+                suite: &unrunnable.name.suite,
+                name: &unrunnable.name.name,
+                variant: Some(&unrunnable.name.variant)
+                    .filter(|v| !v.is_empty())
+                    .map(String::as_str),
+                argv: Vec::new(),
+                env: &none,
+                timeout: 0.0,
+                expected: Vec::new(),
+                slow: false,
+                heavy: listed.heavy,
+                of_node: None,
+                skipped,
+                id: &unrunnable.id,
+                judge: None,
+                expected_file: None,
+                reason: None,
+                doubt: None,
+                error: Some(&unrunnable.reason),
+            },
+            out,
+        ),
+    }
+}
+
+fn line(case: &TestCase) -> ListedTest<'_> {
+    ListedTest {
+        suite: &case.name.suite,
+        name: &case.name.name,
+        // A test that is skipped before it gets variants has none.
+        variant: Some(case.name.variant.as_str()).filter(|variant| !variant.is_empty()),
+        argv: case.relative_words().collect(),
+        env: &case.env,
+        timeout: case.timeout.as_secs_f64(),
+        expected: case
+            .expectation
+            .outcomes
+            .iter()
+            .map(|outcome| outcome.as_str())
+            .collect(),
+        slow: case.slow,
+        heavy: false,
+        of_node: case
+            .process
+            .as_deref()
+            .map(|process| NodeDetails::new(case, process)),
+        skipped: Skipped::No(false),
+        id: &case.id,
+        judge: Some(Judged::new(&case.judge)),
+        expected_file: case.expected_file.as_ref().map(Arg::relative),
+        reason: case.expectation.reason.as_deref(),
+        doubt: case.expectation.doubt.as_deref(),
+        error: None,
+    }
+}
+
+fn write(line: &ListedTest<'_>, out: &mut impl Write) -> io::Result<()> {
+    serde_json::to_writer(&mut *out, line)?;
+    out.write_all(b"\n")
+}
+
+/// Prints only what `--report` and `--warn-unused` found: as text, or as one JSON object.
+///
+/// # Errors
+/// Writing to standard output failed.
+fn overview(header: &RunHeader, format: ListFormat) -> io::Result<()> {
+    #[derive(Serialize)]
+    struct Overview<'a> {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        report: Option<Forecast>,
+        unused_rules: &'a [String],
+    }
+    let text = match format {
+        ListFormat::Json => {
+            let overview = Overview {
+                report: header.forecast,
+                unused_rules: &header.unused_rules,
+            };
+            serde_json::to_string(&overview)? + "\n"
+        }
+        ListFormat::Text => flotilla_report::overview(header)
+            .into_iter()
+            .map(|line| line + "\n")
+            .collect(),
+    };
+    io::stdout().lock().write_all(text.as_bytes())
+}
+
+/// Prints the tests' sources, each once.
+///
+/// # Errors
+/// Writing to standard output failed.
+fn sources(tree: &Products) -> io::Result<()> {
+    let mut out = BufWriter::new(io::stdout().lock());
+    let mut last = None;
+    for listed in tree.listing().filter(|listed| listed.skipped.is_none()) {
+        let name = match tree.listed_case(listed.id) {
+            Ok(case) => case.name.path(),
+            Err(unrunnable) => unrunnable.name.path(),
+        };
+        // A script and a module may have one name.
+        let source = Some((name.clone(), tree.source_file(listed.id)));
+        if std::mem::replace(&mut last, source.clone()) == source {
+            continue;
+        }
+        let shown = typed(&name);
+        writeln!(out, "--- begin source: {shown} ---")?;
+        match tree.source(listed.id) {
+            Ok(source) => out.write_all(&source)?,
+            Err(error) => writeln!(out, "{error}")?,
+        }
+        writeln!(out, "--- end source: {shown} ---")?;
+    }
+    out.flush()
+}

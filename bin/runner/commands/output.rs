@@ -1,0 +1,27 @@
+//! What commands print and create.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::Path;
+
+use flotilla_report::printable::for_stdout;
+
+use super::error::CommandError;
+
+/// Prints a text that may have names from outside.
+pub fn print(text: &str) -> io::Result<()> {
+    io::stdout().lock().write_all(for_stdout(text).as_bytes())
+}
+
+/// Writes a file that must not exist yet.
+pub fn create(path: &Path, text: &str) -> Result<(), CommandError> {
+    let mut file = File::create_new(path).map_err(|error| match error.kind() {
+        io::ErrorKind::AlreadyExists => CommandError::Exists(path.to_owned()),
+        _ => CommandError::Create(path.to_owned(), error),
+    })?;
+    file.write_all(text.as_bytes()).map_err(|error| {
+        // Half a file would keep the next attempt from writing it.
+        let _ = fs::remove_file(path);
+        CommandError::Create(path.to_owned(), error)
+    })
+}

@@ -1,0 +1,70 @@
+//! `runner peers`: shows the machines that a run would use, and why not.
+
+use clap::{Command, CommandFactory};
+use flotilla_messages::ExitCode;
+use flotilla_run::linux::{ExecutorRow, NetworkNeeds, survey};
+use flotilla_run::slots::local_slots;
+use flotilla_run::{Intent, Request, plan};
+use unicode_width::UnicodeWidthStr;
+
+use super::error::CommandError;
+use super::output::print;
+use crate::runner::args::Args;
+use crate::runner::args::help::{heading, shown_under};
+
+/// Returns the command line of `runner peers`: that of a run. Its help shows only the options that choose machines.
+pub fn command() -> Command {
+    const SHOWN: [&str; 2] = [heading::OTHER_MACHINES, heading::EXECUTORS];
+    Args::command()
+        .name("runner peers")
+        .bin_name("runner peers")
+        .override_usage("runner peers [OPTIONS] [TESTS]...")
+        .about("Shows the machines that a run with these options would use, and why not")
+        .after_help(
+            "Any option of a run can be given. Each machine is asked, but gets no inputs and no tests; --slurm submits no job,\n\
+             but the commands of --launch are run.\n\n\
+             Exit codes:\n  0  all machines that the run would ask can be used\n  1  some cannot\n  2  an invalid option, or no tree\n  \
+             5  the tree cannot be read",
+        )
+        .mut_args(|arg| shown_under(arg, &SHOWN))
+}
+
+/// Asks the machines of a request, and prints a table. Returns the exit code.
+pub fn main(request: &Request) -> Result<ExitCode, CommandError> {
+    let plan = plan(request, Intent::Inspect)?;
+    let machines = survey(&NetworkNeeds {
+        request,
+        tree: &plan.products,
+        root: &plan.root,
+        slots: local_slots(&request.machines)?,
+        program: request.environment.program.path()?,
+    })?;
+    print(&table(&machines.rows))?;
+    Ok(if machines.is_lacking {
+        ExitCode::Failed
+    } else {
+        ExitCode::Success
+    })
+}
+
+fn table(rows: &[ExecutorRow]) -> String {
+    let width = rows
+        .iter()
+        .map(|row| row.name.width())
+        .max()
+        .unwrap_or_default();
+    let line = |name: &str, by: &str, used: &str, text: &str| {
+        format!(
+            "{name}{}  {by:7}  {used:4}  {text}\n",
+            " ".repeat(width.saturating_sub(name.width()))
+        )
+    };
+    let lines = rows.iter().map(|row| {
+        let used = if row.is_used { "yes" } else { "no" };
+        line(&row.name, row.by, used, &row.details)
+    });
+    [line("MACHINE", "THROUGH", "USED", "DETAILS")]
+        .into_iter()
+        .chain(lines)
+        .collect()
+}

@@ -1,0 +1,175 @@
+//! Tells a subcommand from a suite.
+//!
+//! Only the first word can be a subcommand, and only if the tree has no suite of that name. Nothing of the tree is opened
+//! to find that out.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use flotilla_messages::nearest::{hint, nearest};
+use flotilla_suites::{default_test_root, find_root, has_suite};
+
+use crate::runner::args::{SUBCOMMANDS, value_among};
+
+/// The first word that makes the next one a subcommand, whatever suites there are.
+const OPTION: &str = "--subcommand";
+
+/// Why it is not clear what a command line asks for.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SubcommandError {
+    /// The word is both a subcommand and a suite.
+    #[error(
+        "'{name}' is both a subcommand and a suite ({})\n    the suite:      runner -- {name}, or runner \
+         {name}/\n    \
+         the subcommand: runner --subcommand {name}",
+        suite.display()
+    )]
+    Ambiguous {
+        /// The word.
+        name: &'static str,
+        /// The suite's directory.
+        suite: PathBuf,
+    },
+    /// There is no such subcommand.
+    #[error("unknown subcommand '{name}'{}\n    subcommands: {}", hint(nearest(name, SUBCOMMANDS)), SUBCOMMANDS.join(" "))]
+    Unknown {
+        /// The word.
+        name: String,
+    },
+}
+
+/// Returns the name of the subcommand with the words after it; `None` if the command line names none. `here` is the
+/// current directory.
+///
+/// # Errors
+/// [`SubcommandError`] if the word may also mean a suite, or `--subcommand` names none.
+pub fn find<'a>(
+    words: &'a [OsString],
+    here: &Path,
+) -> Result<Option<(&'static str, &'a [OsString])>, SubcommandError> {
+    let Some((first, rest)) = words.split_first() else {
+        return Ok(None);
+    };
+    let first = first.to_string_lossy();
+    if first == OPTION {
+        let name = rest
+            .first()
+            .map(|name| name.to_string_lossy())
+            .unwrap_or_default();
+        return Ok(Some((known(&name)?, &rest[1..])));
+    }
+    if let Some(name) = first
+        .strip_prefix(OPTION)
+        .and_then(|rest| rest.strip_prefix('='))
+    {
+        return Ok(Some((known(name)?, rest)));
+    }
+    let Ok(name) = known(&first) else {
+        return Ok(None);
+    };
+    match suite(name, rest, here) {
+        Some(suite) => Err(SubcommandError::Ambiguous { name, suite }),
+        None => Ok(Some((name, rest))),
+    }
+}
+
+fn known(name: &str) -> Result<&'static str, SubcommandError> {
+    let found = SUBCOMMANDS.into_iter().find(|known| *known == name);
+    found.ok_or_else(|| SubcommandError::Unknown {
+        name: name.to_owned(),
+    })
+}
+
+/// Returns the directory of the suite with this name in the tree that the command line is about, if there is one.
+fn suite(name: &str, words: &[OsString], here: &Path) -> Option<PathBuf> {
+    let suites_of = |root: PathBuf| root.join(default_test_root(&root));
+    let suites = match (
+        value_among(words, "--test-root"),
+        value_among(words, "--root"),
+    ) {
+        (Some(suites), _) => here.join(suites),
+        (None, Some(root)) => suites_of(here.join(root)),
+        // Most trees have no such directory. Looking for it costs less than looking for the root.
+        (None, None) => {
+            let has_directory = |dir: &Path| {
+                ["test", "tests"]
+                    .iter()
+                    .any(|suites| dir.join(suites).join(name).is_dir())
+            };
+            here.ancestors().find(|dir| has_directory(dir))?;
+            suites_of(find_root(here)?)
+        }
+    };
+    has_suite(&suites, name).then(|| suites.join(name))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    fn words(text: &str) -> Vec<OsString> {
+        text.split_whitespace().map(OsString::from).collect()
+    }
+
+    /// Returns the subcommand of a command line, with its words.
+    fn find(words: &[OsString], here: &Path) -> Result<Option<Vec<OsString>>, SubcommandError> {
+        let found = super::find(words, here)?;
+        Ok(found.map(|(name, rest)| [&[name.into()], rest].concat()))
+    }
+
+    /// A suite called `shell`, `history` or `diff` could not be run, and nothing said why.
+    #[test]
+    fn a_word_that_may_mean_a_suite_is_no_subcommand() {
+        let root = tempfile::tempdir().unwrap();
+        let suite = root.path().join("test/diff");
+        fs::create_dir_all(&suite).unwrap();
+        let below = root.path().join("test/other");
+        fs::create_dir_all(&below).unwrap();
+        let found = |text: &str| find(&words(text), &below);
+        assert_eq!(
+            found("diff a b"),
+            Ok(Some(words("diff a b"))),
+            "the directory is no suite"
+        );
+        fs::write(suite.join("suite.toml"), "not even TOML").unwrap();
+        let ambiguous = SubcommandError::Ambiguous {
+            name: "diff",
+            suite,
+        };
+        assert_eq!(found("diff a b"), Err(ambiguous));
+        for (text, expected) in [
+            ("--subcommand diff a", Some("diff a")),
+            ("--subcommand=diff a", Some("diff a")),
+            ("history slowest", Some("history slowest")),
+            ("-- diff", None),
+            ("diff/", None),
+            ("mjsunit diff", None),
+            ("", None),
+        ] {
+            assert_eq!(found(text), Ok(expected.map(words)), "{text}");
+        }
+        let elsewhere = |text: &str| find(&words(text), Path::new("/"));
+        assert!(elsewhere("diff a b").is_ok_and(|found| found.is_some()));
+        for option in ["--root ", "--root="] {
+            assert!(
+                elsewhere(&format!("diff a {option}{}", root.path().display())).is_err(),
+                "{option}"
+            );
+        }
+    }
+
+    #[test]
+    fn an_unknown_subcommand_is_refused_with_those_that_there_are() {
+        for text in ["--subcommand dif", "--subcommand=dif"] {
+            let error = find(&words(text), Path::new("/")).unwrap_err().to_string();
+            assert!(
+                error.contains("did you mean 'diff'?")
+                    && error.contains("history bisect diff peers"),
+                "{error}"
+            );
+        }
+        assert!(find(&words("--subcommand"), Path::new("/")).is_err());
+    }
+}

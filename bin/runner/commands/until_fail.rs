@@ -1,0 +1,68 @@
+//! `--until-fail`: runs the same tests again and again, until a run is not green or the time is over.
+
+use std::time::{Duration, Instant};
+
+use flotilla_messages::ExitCode;
+use flotilla_report::Console;
+use flotilla_report::format::counted;
+use flotilla_run::request::CutOff;
+use flotilla_run::{Request, RunContext, RunRecord, run};
+
+/// Runs the rounds. Returns the exit code of the last one.
+pub fn main(first: &Request) -> ExitCode {
+    let context = RunContext::new(&first.outputs);
+    let begun = Instant::now();
+    let mut console = Console::monochrome();
+    let mut request = first.clone();
+    let mut rounds = 0_u64;
+    loop {
+        rounds += 1;
+        console.line(&format!("Round {rounds}:"));
+        let record = run(&request, &context);
+        let code = record.conclusion().exit_code;
+        let time_left = first
+            .policy
+            .total_timeout
+            .map(|limit| limit.saturating_sub(begun.elapsed()));
+        let is_over = time_left == Some(Duration::ZERO);
+        if record.error.is_some() && !is_over {
+            // The error is printed, and says why there are no further rounds.
+            return code;
+        }
+        if code != ExitCode::Success || is_over {
+            console.line(&format!(
+                "{}: {}.",
+                counted(rounds, "round"),
+                why_ended(&record)
+            ));
+            return code;
+        }
+        request = next_round(first, &record, time_left);
+    }
+}
+
+/// Returns the request that repeats a round which has passed.
+fn next_round(first: &Request, passed: &RunRecord, time_left: Option<Duration>) -> Request {
+    let mut next = first.clone();
+    // The history now says that these tests pass, so `--rerun-failed` would no longer select them.
+    next.selection.recalled.clone_from(&passed.recalled);
+    next.policy.total_timeout = time_left;
+    next.policy.cut_off = CutOff::Repetition;
+    // The records of rounds that passed would soon push all other runs out.
+    next.outputs.replaced_record = passed.number;
+    if let Some(console) = &mut next.outputs.console {
+        console.is_continued = true;
+    }
+    next
+}
+
+fn why_ended(last: &RunRecord) -> String {
+    let conclusion = last.conclusion();
+    match conclusion.exit_code {
+        ExitCode::Success => "no unexpected outcome before --total-timeout-sec was over".into(),
+        ExitCode::Interrupted | ExitCode::Terminated => "interrupted".into(),
+        ExitCode::Usage => "there were no tests to run".into(),
+        _ if !conclusion.failures.is_empty() => "the last one failed".into(),
+        _ => format!("the last one is incomplete: {}", conclusion.reasons()),
+    }
+}

@@ -1,0 +1,65 @@
+//! `--watch`: runs the tests again whenever anything has changed that they or their selection depend on.
+
+mod polling;
+
+use flotilla_messages::{ExitCode, StopReason};
+use flotilla_report::Console;
+use flotilla_run::{Request, RunContext, RunError, RunRecord, refuse, run_observed, tell_error};
+
+use self::polling::WatchedFiles;
+use crate::runner::args::Args;
+use crate::runner::resolve::{Mode, Refusal, resolve};
+
+/// Runs `first`, and after each change what `args` resolve to then, until a signal comes. `tell` gets the notes about the
+/// settings. Returns the exit code.
+pub fn main(args: &Args, first: &Request, tell: &dyn Fn(String)) -> ExitCode {
+    let context = RunContext::new(&first.outputs);
+    let mut console = Console::monochrome();
+    let mut files = WatchedFiles::default();
+    let mut record = round(first, &context, &mut files);
+    if is_mistake(&record) {
+        return record.conclusion().exit_code;
+    }
+    loop {
+        if let Some(StopReason::Interrupted | StopReason::Terminated) = record.end.summary.stopped {
+            return record.conclusion().exit_code;
+        }
+        console.line("Waiting for the engine or a test to change. Press Ctrl-C to stop.");
+        match files.wait_for_change(&context) {
+            Ok(change) => console.line(&format!("\n{change}")),
+            Err(reason) => return reason.signal_exit_code(),
+        }
+        // No round begins, so the reports stay those of the last one.
+        if let Err(error) = first.environment.program.path() {
+            tell_error(&error);
+            return ExitCode::Broken;
+        }
+        record = match resolve(args, &Mode::Watch, &first.environment, tell) {
+            Ok(mut request) => {
+                request.outputs.opens_html = false;
+                round(&request, &context, &mut files)
+            }
+            Err(Refusal { error, mut request }) => {
+                // The settings that named the reports may be unreadable, but those reports must not stay green.
+                request.outputs = files.last_request().outputs.clone();
+                refuse(&request, &context, &error, error.exit_code())
+            }
+        };
+    }
+}
+
+fn round(request: &Request, context: &RunContext, files: &mut WatchedFiles) -> RunRecord {
+    files.begin_round(request);
+    let record = run_observed(request, context, &mut |plan| files.note_plan(plan));
+    files.end_round(&record);
+    record
+}
+
+/// Whether the first round shows that the command cannot work. In later ones, the next build or edit may mend an error.
+fn is_mistake(first: &RunRecord) -> bool {
+    match &first.error {
+        None | Some(RunError::Actors(_)) => false,
+        Some(RunError::Plan(error)) => !error.is_empty_selection(),
+        Some(_) => true,
+    }
+}

@@ -1,0 +1,29 @@
+//! `runner worker`: runs tests for the runner that started it. Only Linux has workers.
+
+mod options;
+#[cfg(target_os = "linux")]
+mod serve;
+
+use clap::{Command, CommandFactory};
+
+pub use self::options::WorkerCommand;
+#[cfg(target_os = "linux")]
+pub use self::serve::main;
+
+/// Returns the command line of `runner worker`.
+pub fn command() -> Command {
+    WorkerCommand::command()
+}
+
+/// Refuses the command.
+#[cfg(not(target_os = "linux"))]
+pub fn main(
+    _: &clap::ArgMatches,
+    _: &flotilla_run::request::Environment,
+) -> flotilla_messages::ExitCode {
+    notice!(
+        "runner: {}",
+        flotilla_run::linux::ExecutorsError("`runner worker`")
+    );
+    flotilla_messages::ExitCode::Usage
+}

@@ -1,0 +1,89 @@
+//! Serves one runner until it ends, or a signal comes.
+
+use std::io::{self, IsTerminal};
+
+use actix_rt::signal::unix::{SignalKind, signal};
+use clap::ArgMatches;
+use flotilla_daemon::work::WorkSettings;
+use flotilla_daemon::{RunnerAt, WorkerError, serve_runner};
+use flotilla_messages::ExitCode;
+use flotilla_os::host_name;
+use flotilla_os::machine::allow_open_files;
+use flotilla_run::helper_commands::{job_process_command, shell_command};
+use flotilla_run::request::{Environment, expanded};
+use flotilla_run::slots::wanted_slots;
+
+use super::options::WorkerCommand;
+use crate::runner::args::from_matches;
+
+/// Why a worker has failed.
+#[derive(Debug, thiserror::Error)]
+enum WorkerCommandError {
+    #[error("it expects a runner at its standard input, not a terminal: see `runner help worker`")]
+    Terminal,
+    #[error("cannot find a home directory for the store: name one with --store")]
+    NoStore,
+    #[error("cannot start: {0}")]
+    Start(#[from] io::Error),
+    #[error(transparent)]
+    Worker(#[from] WorkerError),
+}
+
+/// Runs the command. Returns the exit code.
+pub fn main(matches: &ArgMatches, environment: &Environment) -> ExitCode {
+    let command: WorkerCommand = from_matches(matches);
+    let Err(error) = actix_rt::System::new().block_on(command.serve(environment)) else {
+        return ExitCode::Success;
+    };
+    notice!("runner worker: {error}");
+    if matches!(
+        error,
+        WorkerCommandError::Terminal | WorkerCommandError::NoStore
+    ) {
+        ExitCode::Usage
+    } else {
+        ExitCode::Broken
+    }
+}
+
+impl WorkerCommand {
+    async fn serve(self, environment: &Environment) -> Result<(), WorkerCommandError> {
+        let runner = match (self.socket, self.connect.zip(self.pilot)) {
+            (Some(path), _) => RunnerAt::Socket(std::path::absolute(path)?),
+            (None, Some((file, number))) => RunnerAt::Pilot { file, number },
+            (None, None) if io::stdin().is_terminal() => return Err(WorkerCommandError::Terminal),
+            (None, None) => RunnerAt::Stdio,
+        };
+        // Machines may share a home directory whose locks hold only within each.
+        let default = || {
+            Some(
+                environment
+                    .cache_directory
+                    .as_ref()?
+                    .join("worker")
+                    .join(host_name()),
+            )
+        };
+        let store = self
+            .store
+            .map_or_else(default, |store| expanded(&store))
+            .ok_or(WorkerCommandError::NoStore)?;
+        let jobs =
+            u16::try_from(wanted_slots(self.jobs.map(usize::from)).get()).unwrap_or(u16::MAX);
+        allow_open_files(1024 + 10 * u64::from(jobs));
+        let builtin = shell_command(&std::env::current_exe()?);
+        let settings = WorkSettings {
+            builtin,
+            job_process: job_process_command(),
+            ..WorkSettings::default()
+        };
+        let mut term = signal(SignalKind::terminate())?;
+        let mut hup = signal(SignalKind::hangup())?;
+        let mut int = signal(SignalKind::interrupt())?;
+        let stop = async {
+            let name = tokio::select! { _ = term.recv() => "TERM", _ = hup.recv() => "HUP", _ = int.recv() => "INT" };
+            format!("the worker got SIG{name}")
+        };
+        Ok(serve_runner(runner, &store, jobs, settings, stop).await?)
+    }
+}

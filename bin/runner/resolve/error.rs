@@ -1,0 +1,85 @@
+//! Why a command line has no request.
+
+use std::io;
+use std::path::PathBuf;
+
+use flotilla_messages::ExitCode;
+use flotilla_run::tree::engines::NoGoogleTest;
+use flotilla_suites::OwnRunnerError;
+
+use crate::options::ConfigError;
+
+/// Why a command line has no request.
+#[derive(Debug, thiserror::Error)]
+pub enum ResolveError {
+    #[error("cannot open the tree {}: {}", .0.display(), .1)]
+    Root(PathBuf, #[source] io::Error),
+    #[error(
+        "no test tree in this directory or above it\n    \
+         to set up your own project: runner init\n    \
+         for a checkout of V8, Node.js or test262 elsewhere: runner --root DIR"
+    )]
+    NoRoot,
+    #[error(transparent)]
+    NoGoogleTest(#[from] NoGoogleTest),
+    #[error("TESTS lead into a second checkout of test262, {}; a run can have only one", .0.display())]
+    SecondCheckout(PathBuf),
+    #[error(transparent)]
+    Foreign(#[from] ForeignTree),
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    #[error("{0}: the name of a test is empty; is a variable unset?")]
+    EmptyName(&'static str),
+    #[error("invalid test name {0}: not UTF-8")]
+    NotText(String),
+    #[error("invalid shard {run} of {count} ({from})")]
+    Shard {
+        run: String,
+        count: String,
+        from: &'static str,
+    },
+    /// The options cannot be followed together, for this reason.
+    #[error("{0}")]
+    Refused(String),
+    #[error("verify does not take {0}: the tree's own runner has no such thing")]
+    NotVerifiable(&'static str),
+    #[error(transparent)]
+    OwnRunner(#[from] OwnRunnerError),
+}
+
+impl ResolveError {
+    /// Tells errors that the user can mend on the command line from those of the tree or the machine.
+    pub fn exit_code(&self) -> ExitCode {
+        match self {
+            Self::Foreign(_)
+            | Self::Config(ConfigError::OtherOwner { .. })
+            | Self::OwnRunner(_) => ExitCode::Broken,
+            Self::Root(..)
+            | Self::NoRoot
+            | Self::NoGoogleTest(_)
+            | Self::SecondCheckout(_)
+            | Self::Config(_)
+            | Self::EmptyName(_)
+            | Self::NotText(_)
+            | Self::Shard { .. }
+            | Self::Refused(_)
+            | Self::NotVerifiable(_) => ExitCode::Usage,
+        }
+    }
+}
+
+/// A part of a tree that belongs to neither the user nor root.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "cannot use the tree that was found: {} belongs to another user (uid {uid}); if you trust it, pass --root {}",
+    path.display(),
+    String::from_utf8_lossy(&flotilla_messages::shell_words::word(root))
+)]
+pub struct ForeignTree {
+    /// The root that was found.
+    pub root: PathBuf,
+    /// The file or directory.
+    pub path: PathBuf,
+    /// The file's owner.
+    pub uid: u32,
+}

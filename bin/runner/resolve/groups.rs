@@ -1,0 +1,601 @@
+//! Makes each group of a request from the options and the merged settings.
+
+use std::ffi::OsString;
+use std::num::NonZeroU32;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use flotilla_messages::System;
+use flotilla_report::{GithubStep, ProgressStyle};
+use flotilla_run::request::{
+    BUILTIN, BaselinePolicy, Builds, CacheMode, ConsoleOutput, CutOff, Environment, Invocation,
+    LaunchTable, Machines, NetworkUse, Order, Outputs, Policy, RemoteTable, ReportPaths, Request,
+    Selection, Subject, Warm,
+};
+use flotilla_scheduler::ConfirmFailures;
+use flotilla_suites::{Filter, FlakyTests, Framework, Repeats, Shard, TreeFeatures};
+
+use super::error::ResolveError;
+use super::locate::Located;
+use super::mode::Mode;
+use crate::runner::args::executors::RemoteCache;
+use crate::runner::args::settings::{
+    self, ChangingInputs, Confirm, Flaky, OnFlaky, OnMissing, Settings,
+};
+use crate::runner::args::{Args, SUBCOMMANDS, modes};
+
+/// The time that the tree's own runner has for `runner verify`. It lists about a thousand tests a second.
+const VERIFY_TIMEOUT: Duration = Duration::from_secs(3600);
+
+/// All that a request is made from.
+#[derive(Clone, Copy)]
+pub struct Given<'a> {
+    pub args: &'a Args,
+    /// The merged settings. `args` has only those of the command line.
+    pub settings: &'a Settings,
+    pub located: &'a Located,
+    pub mode: &'a Mode,
+    pub environment: &'a Environment,
+    /// Whether the user has asked for the sandbox, and not only the tree.
+    pub asks_for_sandbox: bool,
+}
+
+impl Given<'_> {
+    /// Makes the request. That cannot fail, so that a command line which is refused has one too.
+    pub fn request(&self) -> Request {
+        Request {
+            subject: self.subject(),
+            selection: self.selection(),
+            invocation: self.invocation(),
+            policy: self.policy(),
+            machines: self.machines(),
+            outputs: self.outputs(),
+            environment: self.environment.clone(),
+            configured: None,
+        }
+    }
+
+    /// Whether the tree is a checkout of Node.js, whose own runner has further options and variables.
+    pub fn is_node(&self) -> bool {
+        TreeFeatures::at(&self.located.root).takes_node_options
+    }
+
+    fn subject(&self) -> Subject {
+        let Self {
+            args,
+            settings,
+            located,
+            ..
+        } = *self;
+        Subject {
+            root: located.root.clone(),
+            is_root_named: located.is_named,
+            no_config: args.tree.no_config,
+            profile: args
+                .tree
+                .profile
+                .clone()
+                .or_else(|| self.profile_of_environment()),
+            untrusted_tree: args.tree.untrusted_tree,
+            sandbox: settings.sandbox,
+            is_sandbox_of_user: self.asks_for_sandbox,
+            builds: Builds {
+                outdir: settings.outdir.clone(),
+                arch: settings.arch.clone(),
+                mode: settings.mode.clone(),
+                arch_and_mode: args.builds.arch_and_mode.clone(),
+                gn: args.builds.gn,
+                buildbot: args.builds.buildbot,
+                made_with: args.made.made_with(),
+                novfp3: args.made.novfp3,
+                build_type: settings.build_type.clone(),
+            },
+            test_root: settings.test_root.clone(),
+            test262: settings.test262.clone(),
+            gtest: settings.gtest.clone(),
+            shell: settings.shell.clone(),
+            shell_name: args
+                .settings
+                .shell
+                .clone()
+                .filter(|typed| is_name_for_path(typed)),
+            host: settings.host.clone(),
+            shell_dir: settings.shell_dir.clone(),
+            expectations: settings.expectations.clone(),
+            skip_list: settings.skip_list.clone(),
+        }
+    }
+
+    fn profile_of_environment(&self) -> Option<String> {
+        if self.args.tree.no_config {
+            return None;
+        }
+        self.environment
+            .text(crate::runner::config::PROFILE_VARIABLE)
+            .map(String::from)
+    }
+
+    fn selection(&self) -> Selection {
+        let Self { args, settings, .. } = *self;
+        let tests = lossy(&self.located.tests);
+        let mut subcommands = tests.clone();
+        subcommands.retain(|test| SUBCOMMANDS.contains(&test.as_str()));
+        // --quickcheck is that of V8 9.2 standard_runner.py.
+        let quick = Some(Filter::Skip).filter(|_| args.quickcheck);
+        Selection {
+            // A list of tests is strict, and so is a subcommand in the wrong place.
+            may_be_part: args.test_list.is_none()
+                && *self.mode != Mode::Verify
+                && subcommands.is_empty(),
+            tests,
+            subcommands,
+            test_list: args.test_list.clone(),
+            exclude: lossy(&args.exclude),
+            filters: args.filter.clone(),
+            shard: self.shard().unwrap_or_default(),
+            rerun_failed: args.control.rerun_failed.clone(),
+            variants: self.variants(),
+            slow_tests: quick.unwrap_or(filter(settings.slow_tests)),
+            pass_fail_tests: quick.unwrap_or(filter(settings.pass_fail_tests)),
+            flaky_tests: settings.flaky_tests.map(flaky_tests),
+            flaky_from_history: settings.flaky_from_history,
+            run_skipped: settings.run_skipped,
+            slow_simulator_tests: args.made.dont_skip_slow_simulator_tests,
+            features: args.commands.features.clone(),
+            skip_tests: args.commands.skip_tests.clone(),
+            allows_missing: settings.missing.map(|missing| missing == OnMissing::Skip),
+            recalled: None,
+        }
+    }
+
+    fn variants(&self) -> Option<String> {
+        let args = self.args;
+        if args.stress_only {
+            Some("stress".into())
+        } else if args.no_stress {
+            Some("default,nocrankshaft".into())
+        } else if args.quickcheck {
+            Some("stress,default".into())
+        } else {
+            self.settings.chosen_variants()
+        }
+    }
+
+    /// Returns the shard to run. GoogleTest's variables, which sharded bots set, override the options, as in V8.
+    ///
+    /// # Errors
+    /// There is no such shard.
+    pub fn shard(&self) -> Result<Option<Shard>, ResolveError> {
+        if let Some(shard) = self.shard_of_environment()? {
+            return Ok(Some(shard));
+        }
+        let args = self.args;
+        let (Some(run), Some(count)) = (args.shard_run, args.shard_count) else {
+            return Ok(args.shard.or(args.node_shard));
+        };
+        let from = "--shard-run, from 1, and --shard-count";
+        let invalid = ResolveError::Shard {
+            run: run.to_string(),
+            count: count.to_string(),
+            from,
+        };
+        Shard::new(run, count).map(Some).ok_or(invalid)
+    }
+
+    /// Returns the shard that GoogleTest's variables ask for.
+    ///
+    /// # Errors
+    /// There is no such shard.
+    pub fn shard_of_environment(&self) -> Result<Option<Shard>, ResolveError> {
+        let [Some(count), Some(index)] =
+            ["GTEST_TOTAL_SHARDS", "GTEST_SHARD_INDEX"].map(|name| self.environment.variable(name))
+        else {
+            return Ok(None);
+        };
+        let (count, index) = (count.to_string_lossy(), index.to_string_lossy());
+        if let (Ok(count), Ok(index)) = (count.parse(), index.parse::<u32>())
+            && let Some(shard) = Shard::new(index.saturating_add(1), count)
+        {
+            return Ok(Some(shard));
+        }
+        let from = "GTEST_SHARD_INDEX, from 0, and GTEST_TOTAL_SHARDS";
+        Err(ResolveError::Shard {
+            run: index.into(),
+            count: count.into(),
+            from,
+        })
+    }
+
+    fn invocation(&self) -> Invocation {
+        let Self { args, settings, .. } = *self;
+        let commands = &args.commands;
+        let is_node = self.is_node();
+        let mut temp_dir = settings.temp_dir.clone();
+        if is_node && temp_dir.is_none() {
+            temp_dir = self
+                .environment
+                .variable("NODE_TEST_DIR")
+                .and_then(|dir| std::path::absolute(dir).ok());
+        }
+        let warm = commands.warm.map(|tests| Warm {
+            tests,
+            checked_percent: commands.warm_check,
+        });
+        Invocation {
+            extra_flags: settings.extra_flags.clone(),
+            command_prefix: settings.command_prefix.clone(),
+            valgrind: commands.valgrind,
+            sancov_dir: commands
+                .sancov_dir
+                .as_ref()
+                .map(|dir| std::path::absolute(dir).unwrap_or(dir.clone())),
+            random_seed: settings.random_seed,
+            timeout: settings.timeout,
+            max_output: settings.max_output,
+            framework: match commands.framework {
+                None | Some(modes::Framework::Default | modes::Framework::StandardRunner) => {
+                    Framework::Standard
+                }
+                Some(modes::Framework::NumFuzzer) => Framework::NumFuzzer,
+            },
+            no_harness: settings.no_harness,
+            isolates: settings.isolates,
+            gc_stress: settings.gc_stress,
+            random_gc_stress: settings.random_gc_stress,
+            warm: warm.filter(|_| self.needs_cold_verdicts().is_none()),
+            node_args: settings.node_args.clone(),
+            special_command: settings.special_command.clone(),
+            worker: settings.worker,
+            expect_fail: settings.expect_fail,
+            check_deopts: settings.check_deopts
+                || (is_node && settings.progress == Some(ProgressStyle::Deopts)),
+            abort_on_timeout: settings.abort_on_timeout,
+            isolate_network: is_node && settings.isolate_network,
+            temp_dir,
+        }
+    }
+
+    /// Returns an option for which `--warm` is ignored, since a warm pass may be wrong: it would hide a known failure, or be
+    /// written to a file that others rely on.
+    pub fn needs_cold_verdicts(&self) -> Option<&'static str> {
+        if self.args.control.rerun_failed.is_some() {
+            Some("--rerun-failed")
+        } else if self.settings.write_expectations.is_some() {
+            Some("--write-expectations")
+        } else if !self.args.control.conformance.is_empty() {
+            Some("--conformance")
+        } else {
+            None
+        }
+    }
+
+    fn policy(&self) -> Policy {
+        let Self {
+            args,
+            settings,
+            mode,
+            ..
+        } = *self;
+        let control = &args.control;
+        let baseline = control.baseline.clone().map(|path| BaselinePolicy {
+            path,
+            excuses: control.baseline_ok,
+        });
+        let confirm_failures = match settings.confirm_failures {
+            // Only this machine has the baseline, so each failure of a peer must run here as well.
+            _ if baseline.is_some() => ConfirmFailures::All,
+            None | Some(Confirm::Auto) => ConfirmFailures::Auto,
+            Some(Confirm::All) => ConfirmFailures::All,
+            Some(Confirm::Off) => ConfirmFailures::Off,
+        };
+        let default_list_timeout = Some(VERIFY_TIMEOUT).filter(|_| *mode == Mode::Verify);
+        Policy {
+            repeats: self.repeats(),
+            retries: settings.retries,
+            rerun_failures_max: settings.rerun_failures_max,
+            hunts_flaky_tests: self.runs_tests_again(),
+            flaky_fails: settings.flaky.map(|flaky| flaky == Flaky::Fail),
+            max_fail: self.max_fail(),
+            order: match (args.shuffle, settings.order) {
+                (Some(seed), _) => Order::Shuffled(seed),
+                _ if settings.no_sorting => Order::Listed,
+                (None, None | Some(settings::Order::Likely)) => Order::Likely,
+                (None, Some(settings::Order::Longest)) => Order::Longest,
+                (None, Some(settings::Order::Listed)) => Order::Listed,
+            },
+            changes: control.changes.clone(),
+            // 0 means no limit, as in V8.
+            total_timeout: settings
+                .total_timeout_sec
+                .filter(|limit| *limit > 0)
+                .map(seconds),
+            // The total timeout is the regular end of --until-fail, but only once every test has run.
+            cut_off: if *mode == Mode::UntilFail {
+                CutOff::Fails
+            } else {
+                CutOff::AsInTree
+            },
+            list_timeout: settings.list_timeout.map(seconds).or(default_list_timeout),
+            baseline,
+            confirm_failures,
+            // With --watch, the next run is for the new engine.
+            allows_changing_inputs: settings.changing_inputs == Some(ChangingInputs::Allow)
+                && *mode != Mode::Watch,
+            stacks: settings.stacks,
+            no_history: settings.no_history,
+        }
+    }
+
+    /// Returns how often each test runs. A given seed is used for all runs (V8 13.8 testproc/seed.py), so that one can
+    /// bisect a flaky test with the same seed.
+    fn repeats(&self) -> Repeats {
+        let special = &self.args.special;
+        if let Some(count) = special.stress.filter(|count| count.get() > 1) {
+            return Repeats::Same(count);
+        }
+        let has_seed = self.settings.random_seed.is_some_and(|seed| seed != 0);
+        match special.random_seed_stress_count.map(NonZeroU32::new) {
+            None | Some(Some(NonZeroU32::MIN)) => Repeats::Once,
+            Some(None) if has_seed => Repeats::EndlessSame,
+            Some(None) => Repeats::Endless,
+            Some(Some(count)) if has_seed => Repeats::Same(count),
+            Some(Some(count)) => Repeats::Seeds(count),
+        }
+    }
+
+    /// Whether tests that pass run again.
+    fn runs_tests_again(&self) -> bool {
+        self.repeats().is_several() || *self.mode == Mode::UntilFail
+    }
+
+    fn max_fail(&self) -> Option<u64> {
+        let Self { args, settings, .. } = *self;
+        let is_stress = args.special.stress.is_some_and(|count| count.get() > 1);
+        if args.control.fail_fast {
+            Some(1)
+        } else if settings.max_fail.is_some() {
+            settings.max_fail
+        } else if is_stress || args.special.update || settings.write_expectations.is_some() {
+            // Failures are counted or recorded, so none ends the run.
+            Some(0)
+        } else if *self.mode == Mode::UntilFail {
+            Some(1)
+        } else {
+            None
+        }
+    }
+
+    fn machines(&self) -> Machines {
+        let Self { args, settings, .. } = *self;
+        let mut jobs = settings.jobs;
+        if self.is_node() && jobs.unwrap_or(0) == 0 {
+            jobs = self
+                .environment
+                .text("JOBS")
+                .and_then(|jobs| jobs.parse().ok());
+        }
+        let machines = Machines {
+            jobs,
+            local_jobs: settings.local_jobs,
+            max_heavy_tests: settings.max_heavy_tests,
+            network: self.network(),
+            peer: settings.peer.clone(),
+            home: args.home.clone(),
+            network_min_seconds: settings.network_min_seconds,
+            peer_timeout: settings.peer_timeout,
+            infra_retries: settings.infra_retries,
+            infra_wait: settings.infra_wait,
+            inputs: settings.inputs.clone(),
+            env: settings.env.clone(),
+            launch: self.launch(),
+            remote: self.remote(),
+        };
+        if !args.special.no_capture {
+            return machines;
+        }
+        // The output of one test at a time is shown, and only this machine has it at once.
+        Machines {
+            jobs: Some(1),
+            local_jobs: None,
+            network: NetworkUse::Off,
+            peer: Vec::new(),
+            ..machines
+        }
+    }
+
+    fn network(&self) -> NetworkUse {
+        let given = &self.args.executors;
+        let names_workers =
+            !given.ssh.is_empty() || !given.launch_commands.is_empty() || given.slurm > Some(0);
+        // An option that names a machine overrides `no-network` of a file.
+        if self.settings.no_network && !names_workers && given.remote_url.is_none() {
+            NetworkUse::Off
+        } else if self.settings.network {
+            NetworkUse::Wanted
+        } else {
+            NetworkUse::IfPossible
+        }
+    }
+
+    /// Returns the table `[launch]` with the options that override it. Arguments for sbatch are added.
+    fn launch(&self) -> LaunchTable {
+        let given = &self.args.executors;
+        let mut launch = self.settings.launch.clone().unwrap_or_default();
+        if !given.ssh.is_empty() {
+            launch.ssh.hosts.clone_from(&given.ssh);
+        }
+        if !given.launch_commands.is_empty() {
+            launch.commands.clone_from(&given.launch_commands);
+        }
+        let slurm = &mut launch.slurm;
+        slurm.pilots = given.slurm.unwrap_or(slurm.pilots);
+        slurm
+            .args
+            .extend(given.slurm_args.iter().flat_map(|words| words.0.clone()));
+        slurm.listen = given.slurm_listen.clone().or(slurm.listen.take());
+        launch
+    }
+
+    /// Returns the table `[remote]` with the options that override it.
+    fn remote(&self) -> RemoteTable {
+        let given = &self.args.executors;
+        let mut remote = self.settings.remote.clone().unwrap_or_default();
+        if let Some(url) = &given.remote_url {
+            // Credentials that were written for one server must not reach another.
+            if remote
+                .url
+                .as_ref()
+                .is_some_and(|known| !known.value.is_same_server(&url.value))
+            {
+                remote = RemoteTable::default();
+            }
+            remote.url = Some(url.clone());
+        }
+        remote.cache = match given.remote_cache {
+            // These tests are meant to run again, whatever an action cache knows.
+            _ if self.runs_tests_again() => Some(CacheMode::Off),
+            None => remote.cache,
+            Some(RemoteCache::Off) => Some(CacheMode::Off),
+            Some(RemoteCache::Read) => Some(CacheMode::Read),
+            Some(RemoteCache::On) => Some(CacheMode::On),
+        };
+        remote
+    }
+
+    fn outputs(&self) -> Outputs {
+        let Self { args, settings, .. } = *self;
+        let control = &args.control;
+        let mut github = github_step(
+            self.environment,
+            settings.no_github,
+            settings.progress,
+            &self.located.root,
+        );
+        if *self.mode == Mode::UntilFail
+            && let Some(step) = &mut github
+        {
+            // Write no job summary: each round would add one, and there may be thousands.
+            step.summary = None;
+        }
+        Outputs {
+            console: Some(self.console()),
+            files: ReportPaths {
+                json_report: settings.json_report.clone(),
+                junit: settings.junit.clone(),
+                logfile: settings.logfile.clone(),
+                html: self.page(),
+                events: control.events.clone(),
+                conformance: control.conformance.clone(),
+                write_expectations: settings.write_expectations.clone(),
+                keep_compiled: control.keep_compiled.clone(),
+                ci_test_completion: control.ci_test_completion.clone(),
+                flakiness_results: control.flakiness_results.clone(),
+                log_test_schedule: control.log_test_schedule.clone(),
+                log_system_memory: control.log_system_memory.clone(),
+            },
+            slow_tests_cutoff: settings.slow_tests_cutoff,
+            junittestsuite: settings.junittestsuite.clone(),
+            opens_html: control.open,
+            updates_expected: args.special.update,
+            github,
+            history: !settings.no_history,
+            record: !settings.no_history && !settings.no_record,
+            replaced_record: None,
+            keeps_reports: false,
+        }
+    }
+
+    /// Returns the file of the HTML report. `--open` alone has one in the user's cache.
+    fn page(&self) -> Option<PathBuf> {
+        let control = &self.args.control;
+        if control.html.is_some() || !control.open {
+            return control.html.clone();
+        }
+        Some(
+            self.environment
+                .cache_directory
+                .clone()
+                .unwrap_or_default()
+                .join("report.html"),
+        )
+    }
+
+    fn console(&self) -> ConsoleOutput {
+        let Self { args, settings, .. } = *self;
+        ConsoleOutput {
+            progress: settings.progress,
+            quiet: Some(settings.quiet).filter(|_| settings.quiet || settings.no_quiet),
+            show_output: settings.show_output,
+            color: settings.color.unwrap_or_default(),
+            no_input_handler: settings.no_input_handler,
+            explain: settings.explain,
+            time: settings.time,
+            verbose: args.verbose,
+            no_capture: args.special.no_capture,
+            report: args.report,
+            warn_unused: args.warn_unused,
+            is_continued: false,
+        }
+    }
+}
+
+/// Returns the step of GitHub Actions, if the process is part of a job there or has `-p actions`.
+pub fn github_step(
+    environment: &Environment,
+    no_github: bool,
+    progress: Option<ProgressStyle>,
+    root: &Path,
+) -> Option<GithubStep> {
+    if !no_github && environment.text("GITHUB_ACTIONS") == Some("true") {
+        let [summary, workspace] = ["GITHUB_STEP_SUMMARY", "GITHUB_WORKSPACE"].map(|name| {
+            environment
+                .variable(name)
+                .filter(|path| !path.is_empty())
+                .map(PathBuf::from)
+        });
+        return Some(GithubStep { summary, workspace });
+    }
+    if progress != Some(ProgressStyle::Actions) {
+        return None;
+    }
+    Some(GithubStep {
+        summary: None,
+        workspace: Some(root.into()),
+    })
+}
+
+/// Whether a value of `--shell` is looked for in PATH.
+fn is_name_for_path(typed: &str) -> bool {
+    typed != BUILTIN
+        && !typed.contains(std::path::is_separator)
+        && !System::HOST.program(Path::new(typed)).exists()
+}
+
+/// Returns names of tests as text. A request with one that is not UTF-8 is refused.
+fn lossy(names: &[OsString]) -> Vec<String> {
+    names
+        .iter()
+        .map(|name| name.to_string_lossy().into_owned())
+        .collect()
+}
+
+fn seconds(count: u32) -> Duration {
+    Duration::from_secs(count.into())
+}
+
+fn filter(given: Option<settings::Filter>) -> Filter {
+    match given {
+        None | Some(settings::Filter::DontCare) => Filter::DontCare,
+        Some(settings::Filter::Run) => Filter::Run,
+        Some(settings::Filter::Skip) => Filter::Skip,
+    }
+}
+
+fn flaky_tests(given: OnFlaky) -> FlakyTests {
+    match given {
+        OnFlaky::Run => FlakyTests::Run,
+        OnFlaky::Skip => FlakyTests::Skip,
+        OnFlaky::DontCare => FlakyTests::DontCare,
+        OnFlaky::KeepRetrying => FlakyTests::KeepRetrying,
+    }
+}

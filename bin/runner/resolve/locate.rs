@@ -1,0 +1,181 @@
+//! Finds the root of the tree, and the suites that TESTS name by a path outside it.
+//!
+//! A tree decides which programs run. Whoever can write to a directory above the current one, such as `/tmp`, can make it
+//! look like a root (as in git's CVE-2022-24765), so a tree that was found, not named, must be the user's own.
+
+use std::ffi::{OsStr, OsString};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use flotilla_messages::System;
+use flotilla_os::PathExt;
+use flotilla_os::files::BUILD_HISTORY_DIR;
+use flotilla_run::tree::engines::{NoGoogleTest, is_loose_program};
+use flotilla_suites::{SETTINGS_FILE, TreeFeatures, find_root, is_google_test, is_test262};
+
+use super::error::{ForeignTree, ResolveError};
+use crate::runner::args::Args;
+use crate::runner::config::{self, owner};
+
+/// The tree that a command line is about.
+pub struct Located {
+    /// The root, without links.
+    pub root: PathBuf,
+    /// Whether a command in this directory must name it: it was named, or only TESTS lead to it.
+    pub is_named: bool,
+    /// TESTS, with names of suites in the place of the paths of GoogleTest binaries.
+    pub tests: Vec<OsString>,
+    /// These binaries.
+    pub gtest: Vec<PathBuf>,
+    /// The checkout of test262 that TESTS lead into, if that is a suite of a project.
+    pub test262: Option<PathBuf>,
+}
+
+impl Located {
+    /// Takes a directory for the root without looking at it.
+    pub fn assumed(root: PathBuf) -> Self {
+        Self {
+            root,
+            is_named: false,
+            tests: Vec::new(),
+            gtest: Vec::new(),
+            test262: None,
+        }
+    }
+}
+
+/// Finds the root: as given, else above the current directory. If the command line names suites, the current directory does
+/// not have to look like a tree.
+///
+/// # Errors
+/// There is no root, or one that was not given belongs to neither the user nor root.
+pub fn locate(args: &Args) -> Result<Located, ResolveError> {
+    let mut root = match &args.tree.root {
+        Some(given) => Some(given.clone()),
+        None => find_root(&here()?).map(project_around),
+    };
+    let mut tests = Vec::new();
+    let mut gtest = Vec::new();
+    for word in &args.tests {
+        // In a tree, a word without a slash is a suite, even if the current directory has that suite's binary.
+        let is_path = root.is_none() || word.to_string_lossy().contains(std::path::is_separator);
+        if is_path && let Some((binary, in_suite)) = in_binary(word) {
+            gtest.push(binary);
+            tests.push(in_suite);
+        } else {
+            tests.push(word.clone());
+        }
+    }
+    let mut checkouts = tests.iter().filter_map(|word| checkout_of(word));
+    let checkout = checkouts.next();
+    if let Some(other) = checkouts.find(|other| Some(other) != checkout.as_ref()) {
+        return Err(ResolveError::SecondCheckout(other));
+    }
+
+    let settings = &args.settings;
+    let names_binaries = !gtest.is_empty() || !settings.gtest.is_empty();
+    if root.is_none()
+        && (names_binaries || settings.test_root.is_some() || settings.test262.is_some())
+    {
+        root = Some(here()?);
+    }
+    let is_named = args.tree.root.is_some() || root.is_none();
+    let (root, test262) = match (root, checkout) {
+        (Some(root), Some(checkout)) if TreeFeatures::at(&root).is_project => {
+            (root, Some(checkout))
+        }
+        (Some(root), _) | (None, Some(root)) => (root, None),
+        (None, None) => {
+            return Err(NoGoogleTest::among(&tests).map_or(ResolveError::NoRoot, Into::into));
+        }
+    };
+    if args.tree.root.is_none() {
+        check_owners(&root)?;
+    }
+    let root = root
+        .real_path()
+        .map_err(|source| ResolveError::Root(root, source))?;
+    Ok(Located {
+        root,
+        is_named,
+        tests,
+        gtest,
+        test262,
+    })
+}
+
+fn here() -> Result<PathBuf, ResolveError> {
+    std::env::current_dir().map_err(|source| ResolveError::Root(".".into(), source))
+}
+
+/// Returns the project whose `runner.toml` names this checkout of test262, if there is one. Any other root stays.
+fn project_around(root: PathBuf) -> PathBuf {
+    if !is_test262(&root) || root.join(SETTINGS_FILE).exists() {
+        return root;
+    }
+    let project = root.parent().and_then(find_root);
+    project
+        .filter(|project| config::test262_of(project).as_ref() == Some(&root))
+        .unwrap_or(root)
+}
+
+/// Returns the checkout of test262 that a path or a pattern leads into. A word whose first part does not exist is a name.
+fn checkout_of(word: &OsStr) -> Option<PathBuf> {
+    let existing = Path::new(word)
+        .ancestors()
+        .find_map(|path| path.real_path().ok())?;
+    existing
+        .ancestors()
+        .find(|dir| is_test262(dir))
+        .map(Path::to_path_buf)
+}
+
+/// Splits a word such as `./build/unit_tests/Parser.*` into a GoogleTest binary and what selects these tests in its suite.
+fn in_binary(word: &OsStr) -> Option<(PathBuf, OsString)> {
+    let binary = Path::new(word).ancestors().find(|path| {
+        let file = System::HOST.program(path);
+        is_loose_program(&file) && is_google_test(&file)
+    })?;
+    let suite = System::HOST.portable_program(binary.file_name()?.as_ref());
+    let within = Path::new(word).strip_prefix(binary).ok()?;
+    let tests = PathBuf::from_iter(suite.iter().chain(within));
+    Some((binary.to_owned(), tests.into()))
+}
+
+/// The directories of a root in which suites, builds and their rules are looked for. The owner of the root alone says
+/// little: `/tmp` belongs to root.
+const PLACES: [&str; 7] = [
+    "test", "tests", "out", "out.gn", "tools", "harness", "include",
+];
+/// The files that make a directory a suite or a build, besides `NAME.status`.
+const MARKS: [&str; 3] = ["suite.toml", "testcfg.py", "v8_build_config.json"];
+
+/// Checks the root, its suites and its builds.
+///
+/// # Errors
+/// [`ForeignTree`] with the first part that is another user's.
+fn check_owners(root: &Path) -> Result<(), ForeignTree> {
+    let own = |path: &Path| match owner(path) {
+        Some(uid) => Err(ForeignTree {
+            root: root.to_owned(),
+            path: path.to_owned(),
+            uid,
+        }),
+        None => Ok(()),
+    };
+    own(root)?;
+    for place in PLACES.map(|name| root.join(name)) {
+        let entries = fs::read_dir(&place).into_iter().flatten().flatten();
+        let below = entries.filter(|entry| !entry.file_type().is_ok_and(|kind| kind.is_file()));
+        // The history guards itself, and a run can do without it.
+        let below = below.filter(|entry| entry.file_name() != BUILD_HISTORY_DIR);
+        for dir in std::iter::once(place).chain(below.map(|entry| entry.path())) {
+            own(&dir)?;
+            let mut status = dir.file_name().unwrap_or_default().to_owned();
+            status.push(".status");
+            own(&dir.join(status))?;
+            MARKS.iter().try_for_each(|name| own(&dir.join(name)))?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,122 @@
+//! What the user is told about the settings, and about options that do not do what they seem to.
+
+use flotilla_run::Request;
+use flotilla_run::tree::left_out::how_to_fetch_data;
+use flotilla_run::tree::root::TreeRoot;
+use flotilla_suites::SETTINGS_FILE;
+
+use super::groups::Given;
+use crate::runner::config::RunnerConfig;
+
+/// Returns the lines about the files and the variables.
+pub fn of_settings(config: &RunnerConfig, given: &Given<'_>) -> Vec<String> {
+    let mut notes = Vec::new();
+    let (tree, root) = (&given.args.tree, &given.located.root);
+    if tree.root.is_some()
+        && !tree.no_config
+        && let Some(here) = given.environment.here.as_ref().filter(|here| *here != root)
+        && here.join(SETTINGS_FILE).exists()
+    {
+        notes.push(format!(
+            "{} is not used, since the root is {}",
+            here.join(SETTINGS_FILE).display(),
+            root.display()
+        ));
+    }
+    if !config.from_tree.is_empty() {
+        notes.push(format!(
+            "the tree's runner.toml sets {}",
+            config.from_tree.join(", ")
+        ));
+    }
+    notes.extend(
+        config
+            .warnings
+            .iter()
+            .map(|warning| format!("warning: {warning}")),
+    );
+    notes
+}
+
+/// Returns the lines about the options of a run.
+pub fn of_options(given: &Given<'_>, request: &Request) -> Vec<String> {
+    let args = given.args;
+    let mut notes = of_executors(given, request);
+    if args.no_stress {
+        notes.push("--no-stress: use --variants=default,nocrankshaft".into());
+    }
+    if args.stress_only {
+        notes.push("--stress-only: use --variants=stress".into());
+    }
+    notes.extend(args.inert.notes());
+    if !given.is_node() {
+        notes.extend(outside_node(given));
+    }
+    if let Ok(Some(shard)) = given.shard_of_environment()
+        && let (index, count @ 2..) = shard.id_and_count()
+    {
+        notes.push(format!(
+            "only shard {} of {count}, as GTEST_SHARD_INDEX and GTEST_TOTAL_SHARDS say",
+            index + 1
+        ));
+    }
+    if args.commands.warm.is_some()
+        && let Some(option) = given.needs_cold_verdicts()
+    {
+        notes.push(format!(
+            "--warm has no effect with {option}: each test runs in a process of its own"
+        ));
+    }
+    if (args.download_data || args.download_data_only)
+        && let Ok(root) = TreeRoot::new(request, None)
+    {
+        notes.extend(how_to_fetch_data(&root, &request.subject));
+    }
+    notes
+}
+
+fn of_executors(given: &Given<'_>, request: &Request) -> Vec<String> {
+    let typed = &given.args.executors;
+    let machines = &request.machines;
+    let mut notes = Vec::new();
+    if machines.launch.slurm.pilots == 0 {
+        if !typed.slurm_args.is_empty() {
+            notes.push("warning: --slurm-args has no effect without --slurm".into());
+        }
+        if typed.slurm_listen.is_some() {
+            notes.push("warning: --slurm-listen has no effect without --slurm".into());
+        }
+    }
+    if machines.remote.url.is_none() && typed.remote_cache.is_some() {
+        notes.push("warning: --remote-cache has no effect without --remote".into());
+    }
+    notes
+}
+
+/// Returns a line for each option of Node's runner on the command line. A file may have them for other trees.
+fn outside_node(given: &Given<'_>) -> Vec<String> {
+    let typed = &given.args.settings;
+    let mut notes = Vec::new();
+    if typed.flaky_tests.is_some() {
+        notes.push("--flaky-tests has no effect: use --pass-fail-tests".into());
+    }
+    for (is_given, option) in [
+        (!typed.node_args.is_empty(), "--node-args"),
+        (typed.special_command.is_some(), "--special-command"),
+        (typed.expect_fail, "--expect-fail"),
+        (typed.worker, "--worker"),
+        (typed.check_deopts, "--check-deopts"),
+        (typed.abort_on_timeout, "--abort-on-timeout"),
+        (typed.build_type.is_some(), "--build-type"),
+        (typed.flaky_from_history, "--flaky-from-history"),
+        (typed.isolate_network, "--isolate-network"),
+        (given.args.commands.skip_tests.is_some(), "--skip-tests"),
+    ] {
+        if is_given {
+            notes.push(format!(
+                "{option} has no effect: it is for a checkout of Node.js"
+            ));
+        }
+    }
+    notes
+}
