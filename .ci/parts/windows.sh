@@ -23,9 +23,9 @@ build=$logs/windows-build
 export WINEPATH=Z:$python
 tests/conformance/builds.py "$v8_tree" "$build" release
 cp "$target/$gnu/debug/stub.exe" "$build/d8.exe"
-.ci/wine "$runner" verify --root "$v8_tree" --no-config --outdir "$build" --list-timeout 600 --variants=default,stress \
+FLOTILLA_RUNNER__LIST_TIMEOUT=600 .ci/wine "$runner" verify --root "$v8_tree" --no-config --outdir "$build" --variants=default,stress \
   message webkit 'mjsunit/es6/*' 'mjsunit/tools/*' 'mjsunit/wasm/*'
-.ci/wine "$runner" verify --root "$node_tree" --no-config --list-timeout 600 'test/*'
+FLOTILLA_RUNNER__LIST_TIMEOUT=600 .ci/wine "$runner" verify --root "$node_tree" --no-config 'test/*'
 
 # Every sixteenth test, so that all modules have some. They are one pattern, as test.py reads the suite anew for each.
 # Under Wine, test-tls-ticket-cluster fails about every second time, with either runner.

@@ -64,6 +64,7 @@ pub use plan::provenance::{
     GivenFlags, InstanceProvenance, LackedVariants, MatchedRule, Provenance,
 };
 pub use plan::repeats::Repeats;
+pub use plan::sources::TestSources;
 pub use plan::tree::{Gaps, Tree};
 pub use syntax::filter::{FilterError, TestFilter, TestProperty};
 pub use syntax::frontmatter::FrontmatterError;

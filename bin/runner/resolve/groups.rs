@@ -294,6 +294,7 @@ impl Given<'_> {
             retries: settings.retries,
             rerun_failures_max: settings.rerun_failures_max,
             hunts_flaky_tests: self.runs_tests_again(),
+            expects_passes: false,
             flaky_fails: settings.flaky.map(|flaky| flaky == Flaky::Fail),
             max_fail: self.max_fail(),
             order: match (args.shuffle, settings.order) {

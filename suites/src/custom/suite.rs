@@ -1,6 +1,6 @@
 //! An open suite that its own `suite.toml` describes.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_messages::{Arg, Program, SetupCommand};
@@ -133,6 +133,20 @@ impl SuiteKind for Arc<CustomSuite> {
     /// Returns true: a `suite.toml` may describe one of V8's suites anew.
     fn may_lack_data(&self) -> bool {
         true
+    }
+
+    fn directories(&self) -> Vec<PathBuf> {
+        if !self.has_directory {
+            return Vec::new();
+        }
+        let mut directories = vec![self.dir.path().to_owned(), self.test_dir.path().to_owned()];
+        // Tests may be spread over the whole project.
+        directories.retain(|dir| !self.places.root().starts_with(dir));
+        directories
+    }
+
+    fn declared_inputs(&self) -> &[PathBuf] {
+        &self.config.inputs
     }
 
     fn source(&self, test: TestRef<'_>) -> Source {

@@ -129,6 +129,14 @@ pub trait SuiteKind: fmt::Debug + Send + Sync {
         None
     }
 
+    /// Returns the absolute paths of the directories that have only tests and their harness, and nothing of the engine.
+    fn directories(&self) -> Vec<PathBuf>;
+
+    /// Returns the further files and directories that the suite says its tests need, relative to the root.
+    fn declared_inputs(&self) -> &[PathBuf] {
+        &[]
+    }
+
     /// Returns a test's source.
     fn source(&self, test: TestRef<'_>) -> Source;
 

@@ -79,6 +79,8 @@ pub struct Options {
     pub pass_fail_tests: Filter,
     /// Whether to run tests marked SKIP.
     pub run_skipped: bool,
+    /// Whether every test is expected to pass at its first attempt, whatever its marks say.
+    pub expects_passes: bool,
     /// Whether to keep the order of the suites and their files, also for SLOW tests (`--no-sorting`).
     pub no_sorting: bool,
     /// Whether to leave out the suites' harness.
@@ -168,6 +170,7 @@ impl Default for Options {
             slow_tests: Filter::default(),
             pass_fail_tests: Filter::default(),
             run_skipped: false,
+            expects_passes: false,
             no_sorting: false,
             no_harness: false,
             isolates: false,

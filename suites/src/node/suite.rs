@@ -199,6 +199,10 @@ impl SuiteKind for Arc<NodeSuite> {
             .then_some(Scoring::ByModule)
     }
 
+    fn directories(&self) -> Vec<PathBuf> {
+        vec![self.dir.path().to_owned()]
+    }
+
     fn source(&self, test: TestRef<'_>) -> Source {
         Source::File(
             self.dir

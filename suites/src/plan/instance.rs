@@ -420,6 +420,11 @@ impl<'a> Instance<'a> {
             .case(self.context(&expects))
             .map_err(|error| unrunnable(&error))?;
         self.settings().apply(&mut case);
+        if tree.run.options.expects_passes {
+            case.expectation = Expectation::pass();
+            case.marked_flaky = None;
+            case.retries = None;
+        }
         if suite.kind.keeps_lang() && !tree.keeps_lang() {
             let lang = tree.run.options.lang.as_deref();
             set_lang(&mut case.env, &mut case.unset_env, lang);

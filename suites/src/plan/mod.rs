@@ -31,6 +31,7 @@ pub mod products;
 pub mod provenance;
 pub mod repeats;
 mod shard;
+pub mod sources;
 mod test;
 mod test_files;
 pub mod tree;

@@ -103,6 +103,10 @@ impl SuiteKind for Arc<Test262Suite> {
         Some(Scoring::ByFeature)
     }
 
+    fn directories(&self) -> Vec<PathBuf> {
+        vec![self.run.root().join(&self.place)]
+    }
+
     fn source(&self, test: TestRef<'_>) -> Source {
         Source::File(self.tests_dir().join(format!("{}{EXTENSION}", test.name)))
     }

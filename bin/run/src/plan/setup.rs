@@ -181,6 +181,7 @@ fn options(request: &Request, root: &ReadRoot) -> Options {
         slow_tests: selection.slow_tests,
         pass_fail_tests: selection.pass_fail_tests,
         run_skipped: selection.run_skipped,
+        expects_passes: request.policy.expects_passes,
         slow_simulator_tests: selection.slow_simulator_tests,
         features: selection.features.clone(),
 

@@ -21,6 +21,8 @@ pub struct Policy {
     /// Whether rare failures are what the run looks for. A serial test that fails beside others then gets no second chance
     /// alone.
     pub hunts_flaky_tests: bool,
+    /// Whether every test is expected to pass at its first attempt, whatever its marks say.
+    pub expects_passes: bool,
     /// Whether flaky tests count as failures.
     pub flaky_fails: Option<bool>,
     /// The number of unexpected outcomes that ends the run; 0 means that none does.

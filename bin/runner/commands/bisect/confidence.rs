@@ -34,11 +34,15 @@ impl FailureRate {
     }
 
     /// Returns the number of passes that make a commit good, in a search among `commits`.
-    pub fn runs_per_commit(self, commits: u32) -> u32 {
+    ///
+    /// Each bad commit is a chance to err, and `bad_commits` of them were met so far. Skipped commits and merges can make a
+    /// search meet more than were planned for. The runs are doubled then, which leaves next to no further chance.
+    pub fn runs_per_commit(self, commits: usize, bad_commits: usize) -> u32 {
         // One more step checks the good commit itself.
-        let steps = f64::from(commits.max(1)).log2().ceil() + 1.0;
+        let steps = (commits.max(1) as f64).log2().ceil() + 1.0;
         let runs = (STEPS_ERROR / steps).ln() / (1.0 - self.lower_bound()).ln();
-        runs.ceil() as u32
+        let factor = if (bad_commits as f64) < steps { 1 } else { 2 };
+        factor * runs.ceil() as u32
     }
 
     /// Returns the lower end of Wilson's score interval for the true rate.
@@ -58,10 +62,19 @@ mod tests {
     #[test]
     fn rarer_failures_and_longer_searches_need_more_runs() {
         let runs =
-            |failures, runs, commits| FailureRate { failures, runs }.runs_per_commit(commits);
+            |failures, runs, commits| FailureRate { failures, runs }.runs_per_commit(commits, 0);
         assert_eq!(
             [runs(10, 10, 1), runs(10, 10, 64), runs(12, 60, 64)],
             [6, 8, 69]
         );
+    }
+
+    #[test]
+    fn a_search_that_meets_more_bad_commits_than_planned_doubles_the_runs() {
+        let rate = FailureRate {
+            failures: 10,
+            runs: 10,
+        };
+        assert_eq!([6, 7].map(|bad| rate.runs_per_commit(64, bad)), [8, 16]);
     }
 }

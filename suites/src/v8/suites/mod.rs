@@ -298,6 +298,11 @@ impl SuiteKind for Arc<V8Suite> {
         Some(cause.found_in(self.run.root(), &self.config_file(), "", part))
     }
 
+    fn directories(&self) -> Vec<PathBuf> {
+        let places = self.test_dirs.iter().chain([&self.dir]);
+        places.map(|place| place.path().to_owned()).collect()
+    }
+
     fn source(&self, test: TestRef<'_>) -> Source {
         match self.listed(test.key) {
             Some(listed) => listed.source.clone(),

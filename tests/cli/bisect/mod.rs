@@ -1,5 +1,10 @@
 //! `runner bisect`: finds the commit that broke a test, and restores the working tree.
 
+mod checkout;
+mod generated;
+mod project;
+mod question;
+
 use std::process::{Child, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -139,18 +144,14 @@ fn what_cannot_be_bisected_is_refused() {
         2,
         &["passed 100 times"],
     );
-    for option in ["--sandbox", "--html=page.html"] {
-        says(
-            &bisect(&tree, BUILD, &[option]),
-            2,
-            &["bisect cannot use --"],
-        );
+    for option in ["--sandbox", "--html=page.html", "--stress=2", "--watch"] {
+        says(&bisect(&tree, BUILD, &[option]), 2, &["bisect cannot use "]);
     }
     tree.file("number", "my work");
     says(
         &bisect(&tree, BUILD, &["--good=main~8"]),
         2,
-        &["clean working tree", "M number"],
+        &["clean working tree", "\n  number"],
     );
     says(
         &Ran(start(&Fixture::new(), BUILD, &[])
@@ -173,34 +174,45 @@ fn a_commit_whose_engine_does_not_start_is_skipped() {
 }
 
 #[test]
-fn neither_an_ignored_file_nor_a_report_of_the_user_is_overwritten() {
+fn a_report_that_the_settings_name_is_not_overwritten() {
     let tree = history(FAILS);
-    tree.file("local.cfg", "old");
-    tree.commit("Track the settings");
-    tree.git(&["rm", "--quiet", "local.cfg"]);
     tree.file("runner.toml", "junitout = 'out/junit.xml'\n");
-    tree.commit("Ignore the settings");
-    tree.file(".git/info/exclude", "local.cfg\n");
-    tree.file("local.cfg", "mine");
+    tree.commit("Add settings");
     tree.file("out/junit.xml", "mine");
     says(
-        &bisect(&tree, BUILD, &["--good=main~10"]),
-        2,
-        &["move them away:\nlocal.cfg"],
+        &bisect(&tree, BUILD, &["--good=main~9"]),
+        0,
+        &["    Commit 5\n"],
     );
-    for file in ["local.cfg", "out/junit.xml"] {
-        assert_eq!(support::runs::text(&tree, file), "mine");
-    }
+    assert_eq!(support::runs::text(&tree, "out/junit.xml"), "mine");
 }
 
 #[test]
-fn nothing_is_discarded_before_another_commit_is_needed() {
-    let tree = history(FAILS);
-    let ran = Ran(start(&tree, "echo edit >number; false", &[])
-        .wait_with_output()
-        .unwrap());
-    says(&ran, 2, &["cannot test the commit"]);
-    assert_eq!(support::runs::text(&tree, "number"), "edit\n");
+fn testcfg_follows_each_commit_and_so_do_status_files_whose_variables_an_old_build_lacks() {
+    let tree = Fixture::with_version((13, 8), &[]);
+    let config = support::runs::text(&tree, "out/v8_build_config.json");
+    tree.file("config.json", &config);
+    tree.file("number", "0");
+    tree.init_repository();
+    for number in 1..=8 {
+        tree.file("number", number.to_string());
+        tree.file("test/mjsunit/testcfg.py", format!("# {number}\n"));
+        if number == 7 {
+            tree.file(
+                "config.json",
+                config.replacen('{', "{\"novelty\": true, ", 1),
+            );
+            tree.status("[\n['novelty', {'young': [SKIP]}],\n]\n");
+            tree.test("young", "[ $(tr -d '# ' <test/mjsunit/testcfg.py) -lt 5 ]");
+        }
+        tree.commit(&format!("Commit {number}"));
+    }
+    let build = "cp config.json out/v8_build_config.json";
+    says(
+        &bisect(&tree, build, &["--good=main~7"]),
+        0,
+        &["    Commit 5\n"],
+    );
 }
 
 /// Starts a bisection, and returns it once the build or the test hangs at the commit with this number.
@@ -243,7 +255,7 @@ fn after_sigkill_git_alone_restores_the_working_tree() {
     says(
         &bisect(&tree, BUILD, &[]),
         2,
-        &["'git bisect reset' ends it"],
+        &["'runner bisect --reset' ends it"],
     );
     tree.git(&["bisect", "reset"]);
     assert_eq!(state(&tree), ("## main".into(), false));

@@ -1,0 +1,115 @@
+//! Why a bisection names no commit.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use flotilla_messages::{ExitCode, StopReason};
+use flotilla_os::process::ProcessError;
+use flotilla_os::process::reaper::ReaperError;
+
+use flotilla_run::RunError;
+
+use super::confidence::FailureRate;
+
+/// Why a bisection names no commit.
+#[derive(Debug, thiserror::Error)]
+pub enum BisectError {
+    #[error("cannot bisect: {0}")]
+    Prepare(#[from] io::Error),
+    #[error("cannot bisect: {0}")]
+    Reaper(#[from] ReaperError),
+    #[error(transparent)]
+    Start(#[from] ProcessError),
+    #[error("cannot test the commit that is checked out: {0}")]
+    Plan(#[source] Box<RunError>),
+    #[error("git {command} failed:\n{said}")]
+    Git { command: String, said: String },
+    #[error("cannot {action} {}: {source}", .path.display())]
+    File {
+        action: &'static str,
+        path: PathBuf,
+        source: io::Error,
+    },
+    #[error("the checkout is not restored: {0}\n'runner bisect --reset' tries again")]
+    NotRestored(#[source] Box<Self>),
+    #[error("{0}")]
+    Submodule(String),
+    #[error(
+        "other files have taken the places of those in {}; move either away, and try again",
+        .0.display()
+    )]
+    StillParked(PathBuf),
+    #[error("bisect cannot use {0}")]
+    Option(&'static str),
+    #[error("bisect must be started in a git repository; git says:\n{0}")]
+    NoRepository(String),
+    #[error("bisect needs a clean working tree; commit or stash the changes of:\n  {}", .0.join("\n  "))]
+    Dirty(Vec<String>),
+    #[error("another bisection is in progress in {}; 'runner bisect --reset' ends it", .0.display())]
+    InProgress(PathBuf),
+    #[error("bisect needs a clean working tree; finish or abort the {0}")]
+    Unfinished(&'static str),
+    #[error("invalid --good: there is no revision '{0}'")]
+    NoRevision(String),
+    #[error("invalid --good: '{0}' is not an ancestor of the commit that is checked out")]
+    NoAncestor(String),
+    #[error("cannot test the commit that is checked out: {0}")]
+    Untestable(String),
+    #[error("nothing to bisect: no test failed in the last run")]
+    NothingFailed,
+    #[error("nothing to bisect: the tests passed {0} times at the commit that is checked out")]
+    NoFailure(u32),
+    #[error("cannot bisect: only {} of {} runs failed, too few to tell good commits from bad ones", .0.failures, .0.runs)]
+    TooRare(FailureRate),
+    #[error(
+        "cannot bisect: {0} fails in a different way each time; --any-failure takes all of them for one"
+    )]
+    Varies(String),
+    #[error("no recorded run names a commit at which these tests pass; name one with --good REV")]
+    NoGoodCommit,
+    #[error("the tests do not pass at --good {revision}; name another commit\n  {finding}")]
+    NotGood { revision: String, finding: String },
+    #[error("the bisection was interrupted")]
+    Interrupted(StopReason),
+}
+
+impl BisectError {
+    /// Returns the function that makes the error of an action on a file, such as `delete`.
+    pub fn at(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
+        move |source| Self::File {
+            action,
+            path: path.to_owned(),
+            source,
+        }
+    }
+
+    /// Tells whether another command line may help.
+    pub fn exit_code(&self) -> ExitCode {
+        match self {
+            Self::Interrupted(reason) => reason.signal_exit_code(),
+            Self::Plan(error) => error.exit_code(),
+            Self::Prepare(_)
+            | Self::Reaper(_)
+            | Self::Start(_)
+            | Self::Git { .. }
+            | Self::File { .. }
+            | Self::NotRestored(_)
+            | Self::Submodule(_)
+            | Self::StillParked(_) => ExitCode::Broken,
+            Self::Option(_)
+            | Self::NoRepository(_)
+            | Self::Dirty(_)
+            | Self::InProgress(_)
+            | Self::Unfinished(_)
+            | Self::NoRevision(_)
+            | Self::NoAncestor(_)
+            | Self::Untestable(_)
+            | Self::NothingFailed
+            | Self::NoFailure(_)
+            | Self::TooRare(_)
+            | Self::Varies(_)
+            | Self::NoGoodCommit
+            | Self::NotGood { .. } => ExitCode::Usage,
+        }
+    }
+}

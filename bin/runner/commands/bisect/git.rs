@@ -1,0 +1,367 @@
+//! Runs git in one repository, so that the user's settings change neither what it does nor what it prints.
+
+use std::collections::BTreeMap;
+use std::ffi::{OsStr, OsString};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use flotilla_os::process::{RunId, StopSwitch};
+use flotilla_os::{PathExt, os_string};
+
+use super::error::BisectError;
+use super::process::Process;
+
+/// Settings that override the user's. Filters stay as they are, because files such as those of Git LFS need them.
+const SETTINGS: [&str; 6] = [
+    // A hook could change the tree, or refuse a checkout.
+    "core.hooksPath=/dev/null",
+    // These two let git overlook what a build has changed.
+    "core.fsmonitor=false",
+    "core.ignoreStat=false",
+    "core.safecrlf=false",
+    "color.ui=false",
+    // Submodules are moved one by one, since git would delete those that a commit lacks.
+    "submodule.recurse=false",
+];
+
+/// The variables that would lead git to another repository than the one that is named, or change what a path means.
+const VARIABLES: [&str; 9] = [
+    "GIT_DIR",
+    "GIT_WORK_TREE",
+    "GIT_INDEX_FILE",
+    "GIT_PREFIX",
+    "GIT_COMMON_DIR",
+    "GIT_OBJECT_DIRECTORY",
+    "GIT_GLOB_PATHSPECS",
+    "GIT_NOGLOB_PATHSPECS",
+    "GIT_ICASE_PATHSPECS",
+];
+
+/// The number of arguments that one command is given. Windows limits a command line to 32,767 characters. The number is even,
+/// so that an option stays with its value.
+const ARGUMENTS_PER_COMMAND: usize = 100;
+
+/// The mode of a submodule in an index or a tree.
+const SUBMODULE_MODE: &str = "160000";
+
+/// A file or a submodule of an index or a commit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Entry {
+    /// The mode, in octal digits.
+    pub mode: String,
+    /// The id of the file's content, or of the submodule's commit.
+    pub id: String,
+}
+
+impl Entry {
+    /// Whether the entry names a commit of another repository.
+    pub fn is_submodule(&self) -> bool {
+        self.mode == SUBMODULE_MODE
+    }
+}
+
+/// The entries of an index or a commit, by their paths relative to the top of the working tree.
+#[derive(Debug, Default)]
+pub struct Entries(pub BTreeMap<PathBuf, Entry>);
+
+impl Entries {
+    /// Reads records of the form `MODE WORD WORD<tab>PATH`, in which the id is the word with this index.
+    fn parse(listing: &[u8], id_index: usize) -> Self {
+        let mut entries = BTreeMap::new();
+        for record in records(listing) {
+            let mut parts = record.splitn(2, |byte| *byte == b'\t');
+            let words = String::from_utf8_lossy(parts.next().unwrap_or_default());
+            let words: Vec<&str> = words.split(' ').collect();
+            if let (Some(id), Some(path)) = (words.get(id_index), parts.next()) {
+                let entry = Entry {
+                    mode: words[0].to_owned(),
+                    id: (*id).to_owned(),
+                };
+                entries.insert(to_path(path), entry);
+            }
+        }
+        Self(entries)
+    }
+
+    /// Returns the entry with this path.
+    pub fn get(&self, path: &Path) -> Option<&Entry> {
+        self.0.get(path)
+    }
+
+    /// Whether a submodule has this path.
+    pub fn has_submodule(&self, path: &Path) -> bool {
+        self.get(path).is_some_and(Entry::is_submodule)
+    }
+
+    /// Returns the path and the commit of each submodule.
+    pub fn submodules(&self) -> impl Iterator<Item = (&Path, &str)> {
+        let submodules = self.0.iter().filter(|(_, entry)| entry.is_submodule());
+        submodules.map(|(path, entry)| (path.as_path(), entry.id.as_str()))
+    }
+
+    /// Whether an entry has this path, or lies below it.
+    pub fn has_any_in(&self, path: &Path) -> bool {
+        // Paths are ordered by their components, so those below a directory follow it directly.
+        let mut following = self.0.range(path.to_owned()..);
+        following
+            .next()
+            .is_some_and(|(next, _)| next.starts_with(path))
+    }
+}
+
+/// A repository with a working tree: the user's, or one of its submodules.
+#[derive(Clone, Debug)]
+pub struct Repository {
+    /// The top of the working tree, an absolute path.
+    pub top: PathBuf,
+    /// The directory in which git keeps the state of this working tree, an absolute path.
+    pub git_dir: PathBuf,
+    /// Settings besides [`SETTINGS`].
+    settings: Vec<&'static str>,
+}
+
+impl Repository {
+    /// Finds the repository of a directory as git does, and so also by `GIT_DIR`.
+    pub fn discover(dir: &Path) -> Result<Self, BisectError> {
+        let ask = |option: &str| {
+            let argv = ["git", "rev-parse", option].map(OsString::from);
+            match run_git(&argv, "rev-parse", dir, &[]) {
+                Ok(line) => Ok(to_path(line.strip_suffix(b"\n").unwrap_or(&line))),
+                Err(BisectError::Git { said, .. }) => Err(BisectError::NoRepository(said)),
+                Err(error) => Err(error),
+            }
+        };
+        let mut repository = Self {
+            top: ask("--show-toplevel")?.real_path()?,
+            git_dir: ask("--absolute-git-dir")?,
+            settings: Vec::new(),
+        };
+        repository.keep_line_endings()?;
+        Ok(repository)
+    }
+
+    /// Switches the conversion to CR LF off if the working tree was made without it. Otherwise each script that git
+    /// writes would differ from those that the user has, and a shell could not run it.
+    fn keep_line_endings(&mut self) -> Result<(), BisectError> {
+        let mut settings = Vec::new();
+        if self.is_set("core.autocrlf") {
+            settings.push("core.autocrlf=input");
+        }
+        if self.setting("core.eol").as_deref() == Some("crlf") {
+            settings.push("core.eol=lf");
+        }
+        if settings.is_empty() {
+            return Ok(());
+        }
+        let listing = self.text(["ls-files", "--eol"])?;
+        let count = |endings: &str| listing.matches(endings).count();
+        if count("i/lf    w/lf") > count("i/lf    w/crlf") {
+            self.settings = settings;
+        }
+        Ok(())
+    }
+
+    /// Returns the repository whose top is at this path, relative to this one's top. `None` if there is none, as in the
+    /// directory of a submodule that is not initialized.
+    pub fn nested(&self, path: &Path) -> Option<Self> {
+        let top = self.top.join(path);
+        let mut git_dir = top.join(".git");
+        // In a submodule, this is usually a file that names the directory.
+        if let Ok(link) = flotilla_os::read(&git_dir) {
+            let named = link.strip_prefix(b"gitdir: ")?.trim_ascii_end();
+            git_dir = top.join(to_path(named)).real_path().ok()?;
+        }
+        if !git_dir.is_dir() {
+            return None;
+        }
+        Some(Self {
+            top,
+            git_dir,
+            settings: self.settings.clone(),
+        })
+    }
+
+    /// Returns this repository, followed by its initialized submodules at any depth.
+    pub fn with_submodules(&self) -> Result<Vec<Self>, BisectError> {
+        let mut all = vec![self.clone()];
+        for (path, _) in self.index()?.submodules() {
+            if let Some(submodule) = self.nested(path) {
+                all.extend(submodule.with_submodules()?);
+            }
+        }
+        Ok(all)
+    }
+
+    /// Returns the git directory that all worktrees of the repository share.
+    pub fn common_dir(&self) -> Result<PathBuf, BisectError> {
+        let line = self.run(["rev-parse", "--git-common-dir"])?;
+        Ok(self.top.join(to_path(line.trim_ascii_end())))
+    }
+
+    /// Returns the value of one of the user's settings.
+    pub fn setting(&self, key: &str) -> Option<String> {
+        self.text(["config", "--get", key]).ok()
+    }
+
+    /// Whether one of the user's settings is true.
+    pub fn is_set(&self, key: &str) -> bool {
+        let value = self.text(["config", "--bool", "--get", key]);
+        value.is_ok_and(|value| value == "true")
+    }
+
+    /// Returns the id of the commit that a revision names, if the repository has it.
+    pub fn commit(&self, revision: &str) -> Result<Option<String>, BisectError> {
+        let commit = format!("{revision}^{{commit}}");
+        match self.text(["rev-parse", "--verify", "--end-of-options", &commit]) {
+            Ok(id) => Ok(Some(id)),
+            Err(BisectError::Git { .. }) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns the entries of the index.
+    pub fn index(&self) -> Result<Entries, BisectError> {
+        Ok(Entries::parse(&self.run(["ls-files", "--stage", "-z"])?, 1))
+    }
+
+    /// Returns the entries of a commit.
+    pub fn tree(&self, commit: &str) -> Result<Entries, BisectError> {
+        let listing = self.run(["ls-tree", "-r", "-z", commit])?;
+        Ok(Entries::parse(&listing, 2))
+    }
+
+    /// Returns the tracked files that differ from `HEAD`, in the index or in the working tree. A submodule counts only if
+    /// `with_submodules` is true, and it has another commit checked out.
+    pub fn changes(&self, with_submodules: bool) -> Result<Vec<PathBuf>, BisectError> {
+        let submodules = if with_submodules {
+            "--ignore-submodules=dirty"
+        } else {
+            "--ignore-submodules=all"
+        };
+        let listing = self.run([
+            "status",
+            "--porcelain",
+            "-z",
+            "--no-renames",
+            "--untracked-files=no",
+            submodules,
+        ])?;
+        // Two letters and a blank come before each path.
+        let paths = records(&listing).filter_map(|record| record.get(3..));
+        Ok(paths.map(to_path).collect())
+    }
+
+    /// Returns the tracked files that git does not look at: those that are marked assume-unchanged or skip-worktree. A sparse
+    /// checkout gives the second mark to the files that it leaves out.
+    pub fn unwatched(&self) -> Result<Vec<PathBuf>, BisectError> {
+        let listing = self.run(["ls-files", "-v", "-z"])?;
+        let marked = records(&listing).filter(|record| !record.starts_with(b"H "));
+        let paths = marked.filter_map(|record| record.get(2..));
+        Ok(paths.map(to_path).collect())
+    }
+
+    /// Returns those of these files that are neither tracked nor ignored.
+    pub fn untracked(&self, files: &[&Path]) -> Result<Vec<PathBuf>, BisectError> {
+        let command = ["ls-files", "--others", "--exclude-standard", "-z", "--"];
+        let listing = self.run_for_each(&command, files)?;
+        Ok(records(&listing).map(to_path).collect())
+    }
+
+    /// Runs a command with these further arguments, in as many parts as it takes, and not at all without any.
+    pub fn run_for_each(
+        &self,
+        command: &[&str],
+        arguments: &[impl AsRef<OsStr>],
+    ) -> Result<Vec<u8>, BisectError> {
+        let mut printed = Vec::new();
+        for part in arguments.chunks(ARGUMENTS_PER_COMMAND) {
+            let command = command.iter().map(OsStr::new);
+            printed.extend(self.run(command.chain(part.iter().map(AsRef::as_ref)))?);
+        }
+        Ok(printed)
+    }
+
+    /// Runs a command, and returns what it prints as text, without the last line break.
+    pub fn text(
+        &self,
+        words: impl IntoIterator<Item = impl AsRef<OsStr>>,
+    ) -> Result<String, BisectError> {
+        let printed = self.run(words)?;
+        Ok(String::from_utf8_lossy(&printed).trim_end().to_owned())
+    }
+
+    /// Runs a command at the top of the working tree, and returns what it prints.
+    pub fn run(
+        &self,
+        words: impl IntoIterator<Item = impl AsRef<OsStr>>,
+    ) -> Result<Vec<u8>, BisectError> {
+        self.run_in(&self.top, words)
+    }
+
+    /// Runs a command in a directory. git does not remove that directory, even if no file is left in it.
+    pub fn run_in(
+        &self,
+        dir: &Path,
+        words: impl IntoIterator<Item = impl AsRef<OsStr>>,
+    ) -> Result<Vec<u8>, BisectError> {
+        let mut argv: Vec<OsString> = vec!["git".into(), "--literal-pathspecs".into()];
+        // With both named, git cannot fall back on the repository above a damaged submodule.
+        argv.extend(["--git-dir".into(), self.git_dir.clone().into()]);
+        argv.extend(["--work-tree".into(), self.top.clone().into()]);
+        for setting in SETTINGS.iter().chain(&self.settings) {
+            argv.extend(["-c", setting].map(OsString::from));
+        }
+        let first = argv.len();
+        argv.extend(words.into_iter().map(|word| word.as_ref().to_owned()));
+        let command = argv.get(first).cloned().unwrap_or_default();
+        let unset_env = VARIABLES.map(String::from);
+        run_git(&argv, &command.to_string_lossy(), dir, &unset_env)
+    }
+
+    /// Creates an empty repository at a path below the top, whose ids have as many digits as `commit`.
+    pub fn create_nested(&self, path: &Path, commit: &str) -> Result<(), BisectError> {
+        let format = if commit.len() == 64 { "sha256" } else { "sha1" };
+        let format = format!("--object-format={format}");
+        let words = ["git", "init", "--quiet", "--template=", &format];
+        let mut argv = words.map(OsString::from).to_vec();
+        argv.push(self.top.join(path).into());
+        run_git(&argv, "init", &self.top, &VARIABLES.map(String::from))?;
+        Ok(())
+    }
+}
+
+/// Runs git to its end. `command` names it in an error.
+fn run_git(
+    argv: &[OsString],
+    command: &str,
+    dir: &Path,
+    unset_env: &[String],
+) -> Result<Vec<u8>, BisectError> {
+    let process = Process {
+        argv,
+        dir,
+        unset_env,
+        // No reaper knows this run. One that ended git could leave half a checkout.
+        run: &RunId::random(),
+        timeout: Duration::MAX,
+    };
+    let output = process.output(&StopSwitch::new()?)?;
+    if output.exit.success() {
+        return Ok(output.stdout.bytes);
+    }
+    Err(BisectError::Git {
+        command: command.to_owned(),
+        said: output.stderr.text().trim_end().to_owned(),
+    })
+}
+
+/// Splits what git prints with `-z`.
+pub fn records(listing: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let records = listing.split(|byte| *byte == 0);
+    records.filter(|record| !record.is_empty())
+}
+
+/// Returns the path that git has printed.
+pub fn to_path(bytes: &[u8]) -> PathBuf {
+    os_string(bytes).into()
+}

@@ -1,0 +1,78 @@
+//! Reads the commits between the good one and the starting commit.
+
+use super::error::BisectError;
+use super::git::Repository;
+use super::search::Search;
+
+/// The options with which `git log` prints one commit in the given format alone, whatever the user's settings are.
+const LOG_ONE: [&str; 5] = [
+    "log",
+    "-1",
+    "--no-show-signature",
+    "--encoding=UTF-8",
+    "--date=default",
+];
+
+/// The ancestors of the starting commit.
+pub struct History {
+    repository: Repository,
+    start: String,
+}
+
+impl History {
+    /// Creates the history of a commit.
+    pub fn new(repository: Repository, start: &str) -> Self {
+        Self {
+            repository,
+            start: start.to_owned(),
+        }
+    }
+
+    /// Returns the commit of a revision, if it is an ancestor of the starting commit.
+    pub fn ancestor(&self, revision: &str) -> Result<String, BisectError> {
+        let Some(commit) = self.repository.commit(revision)? else {
+            return Err(BisectError::NoRevision(revision.into()));
+        };
+        let command = ["merge-base", "--is-ancestor", &commit, &self.start];
+        if commit == self.start || self.repository.run(command).is_err() {
+            return Err(BisectError::NoAncestor(revision.into()));
+        }
+        Ok(commit)
+    }
+
+    /// Returns the search among the commits after a good one.
+    pub fn search(&self, good: &str) -> Result<Search, BisectError> {
+        let range = format!("{good}..{}", self.start);
+        let command = [
+            "rev-list",
+            "--topo-order",
+            "--reverse",
+            "--parents",
+            &range,
+            "--",
+        ];
+        Ok(Search::new(&self.repository.text(command)?, good))
+    }
+
+    /// Returns the short id and the subject of a commit.
+    pub fn title(&self, commit: &str) -> Result<String, BisectError> {
+        self.formatted(commit, "%h %s")
+    }
+
+    /// Returns the author, the message and the changed files of a commit that has a parent.
+    pub fn description(&self, commit: &str) -> Result<String, BisectError> {
+        let format = "commit %H%nAuthor: %aN <%aE>%nDate:   %ad%n%n%w(0,4,4)%B";
+        let head = self.formatted(commit, format)?;
+        let parent = format!("{commit}^");
+        let files = self
+            .repository
+            .text(["diff-tree", "--stat", &parent, commit, "--"])?;
+        Ok(format!("{head}\n\n{files}"))
+    }
+
+    fn formatted(&self, commit: &str, format: &str) -> Result<String, BisectError> {
+        let format = format!("--format={format}");
+        self.repository
+            .text(LOG_ONE.into_iter().chain([&format, commit, "--"]))
+    }
+}

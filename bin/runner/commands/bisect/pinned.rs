@@ -1,0 +1,232 @@
+//! Decides which files are those of the starting commit at every step, so that only the engine varies.
+//!
+//! If a test followed each commit, a bisection would blame the commit that added an assertion instead of the one that broke
+//! the engine. If a part of the engine did not, it would miss the commits that changed that part.
+
+use std::collections::{BTreeSet, HashSet};
+use std::ffi::OsStr;
+use std::ops::Bound::{Excluded, Unbounded};
+use std::path::{Path, PathBuf};
+
+use flotilla_messages::case::{named_files, normalize};
+use flotilla_messages::{Arg, TestCase};
+use flotilla_os::PathExt;
+use flotilla_suites::TestSources;
+
+/// The names of the parts of V8's and Node's own runners that lie among the tests. They fit only the runner of their commit.
+const OWN_RUNNER: [&str; 2] = ["testcfg.py", "testpy"];
+/// The extensions of the sources of compiled tests. They fit only the engine of their commit.
+const COMPILED: [&str; 10] = ["c", "cc", "cpp", "cxx", "h", "hh", "hpp", "rs", "go", "zig"];
+/// The directory in the root that has a harness by convention, as in test262.
+const HARNESS: &str = "harness";
+/// The extension of V8's and Node's status files.
+const STATUS: &str = "status";
+
+/// What is known of the files of the failing tests at the starting commit. All paths are absolute.
+pub struct TestFiles {
+    /// The root of the tree.
+    pub root: PathBuf,
+    /// The tests.
+    pub cases: Vec<TestCase>,
+    /// Where their suites are.
+    pub sources: TestSources,
+    /// The files of settings, lists and hosts.
+    pub settings: Vec<PathBuf>,
+    /// The engine that `--shell` names.
+    pub shell: Option<PathBuf>,
+}
+
+/// The files and directories that are taken from the starting commit, by their absolute paths.
+#[derive(Clone, Debug, Default)]
+pub struct Pinned {
+    /// Directories of tests. What is compiled, and what belongs to a tree's own runner, is not pinned in them.
+    directories: BTreeSet<PathBuf>,
+    /// The tests' own files, their harness and the settings.
+    files: BTreeSet<PathBuf>,
+    /// What the tests need outside of their directories, and may be either a harness or an engine that is not compiled.
+    doubtful: BTreeSet<PathBuf>,
+    /// The untracked files that the commands of tests name. Most likely the build makes them.
+    built: BTreeSet<PathBuf>,
+    /// The engine, which is not pinned wherever it is.
+    shell: Option<PathBuf>,
+    /// The extensions of the files that are not pinned in directories.
+    following: BTreeSet<&'static str>,
+    /// Whether nothing but status files is pinned in directories.
+    has_only_status_files: bool,
+}
+
+impl Pinned {
+    /// Pins one directory.
+    pub fn directory(path: &Path) -> Self {
+        Self {
+            directories: with_target(path).collect(),
+            ..Self::default()
+        }
+    }
+
+    /// Pins the files of tests. `top` is that of the repository, and `tracked` has its files and those of its submodules.
+    pub fn new(tests: &TestFiles, top: &Path, tracked: &HashSet<PathBuf>) -> Self {
+        let mut pinned = Self {
+            shell: tests
+                .shell
+                .as_deref()
+                .and_then(|shell| with_target(shell).last()),
+            following: COMPILED.into(),
+            ..Self::default()
+        };
+        for directory in &tests.sources.directories {
+            if !top.starts_with(directory) {
+                pinned.directories.extend(with_target(directory));
+            }
+        }
+        pinned
+            .directories
+            .extend(with_target(&tests.root.join(HARNESS)));
+        for file in &tests.settings {
+            pinned.files.extend(with_target(file));
+        }
+        for case in &tests.cases {
+            pinned.add_case(case, tests, top, tracked);
+        }
+        for input in &tests.sources.inputs {
+            if !tests.root.starts_with(normalize(input)) {
+                pinned.add_doubtful(input);
+            }
+        }
+        pinned
+    }
+
+    fn add_case(
+        &mut self,
+        case: &TestCase,
+        tests: &TestFiles,
+        top: &Path,
+        tracked: &HashSet<PathBuf>,
+    ) {
+        if let Some(source) = case.source_file() {
+            // The tests of a compiler are scripts to it, and so are the headers beside them.
+            let extension = Path::new(source).extension();
+            if self.is_following(extension) {
+                self.following.clear();
+            }
+            self.files.extend(with_target(&tests.root.join(source)));
+        }
+        if let Some(expected) = &case.expected_file {
+            let expected = expected.resolve(&tests.root);
+            self.files.extend(with_target(expected.as_ref()));
+        }
+
+        // Any word of a command may name a file, as in `sh tools/harness.sh`.
+        let mut named: Vec<PathBuf> = Vec::new();
+        named.extend(named_files(case).map(PathBuf::from));
+        named.extend(case.relative_argv().into_iter().map(PathBuf::from));
+        if let Some(setup) = &case.setup {
+            named.extend(setup.args.iter().map(Arg::relative).map(PathBuf::from));
+        }
+        let mut scripts = Vec::new();
+        let mut has_engine = tests.shell.is_some();
+        for path in named {
+            let path = normalize(&tests.root.join(path));
+            if tracked.contains(&path) {
+                scripts.push(path);
+            } else if path.starts_with(top) && path.is_file() && !self.covers(&path) {
+                has_engine = true;
+                self.built.insert(path);
+            }
+        }
+        scripts.retain(|script| !self.is_following(script.extension()));
+        for script in scripts {
+            if has_engine || self.is_in_directory(&script) {
+                self.files.extend(with_target(&script));
+            } else {
+                self.add_doubtful(&script);
+            }
+        }
+    }
+
+    fn add_doubtful(&mut self, path: &Path) {
+        for path in with_target(path) {
+            if !self.covers(&path) {
+                self.doubtful.insert(path);
+            }
+        }
+    }
+
+    /// Returns what is pinned although it may be a part of the engine.
+    pub fn doubtful(&self) -> &BTreeSet<PathBuf> {
+        &self.doubtful
+    }
+
+    /// Returns the untracked files in the repository that the commands of tests name, such as the engine.
+    pub fn built(&self) -> &BTreeSet<PathBuf> {
+        &self.built
+    }
+
+    /// Lets the [doubtful](Self::doubtful) files follow each commit.
+    pub fn release_doubtful(&mut self) {
+        self.doubtful.clear();
+    }
+
+    /// Returns the status files of V8 and Node.js in the pinned directories.
+    pub fn status_files(&self) -> Self {
+        Self {
+            directories: self.directories.clone(),
+            has_only_status_files: true,
+            ..Self::default()
+        }
+    }
+
+    /// Returns the directories and the files that certainly belong to the tests.
+    pub fn paths(&self) -> Vec<PathBuf> {
+        let paths = self.directories.iter().chain(&self.files);
+        paths.filter(|path| self.covers(path)).cloned().collect()
+    }
+
+    /// Whether the file or the submodule with this path is pinned as a whole.
+    pub fn covers(&self, path: &Path) -> bool {
+        if self.shell.as_deref() == Some(path) {
+            return false;
+        }
+        let is_own_runner = |name: &OsStr| OWN_RUNNER.iter().any(|own| name == *own);
+        if path.iter().rev().take(2).any(is_own_runner) {
+            return false;
+        }
+        if contains(&self.files, path) || contains(&self.doubtful, path) {
+            return true;
+        }
+        if self.has_only_status_files && path.extension() != Some(STATUS.as_ref()) {
+            return false;
+        }
+        self.is_in_directory(path) && !self.is_following(path.extension())
+    }
+
+    /// Whether this path is pinned, or anything below it.
+    pub fn touches(&self, path: &Path) -> bool {
+        let has_any_below = |paths: &BTreeSet<PathBuf>| {
+            // Paths are ordered by their components, so those below a directory follow it directly.
+            let mut following = paths.range::<Path, _>((Excluded(path), Unbounded));
+            following.next().is_some_and(|next| next.starts_with(path))
+        };
+        let all = [&self.directories, &self.files, &self.doubtful];
+        self.covers(path) || all.into_iter().any(has_any_below)
+    }
+
+    fn is_in_directory(&self, path: &Path) -> bool {
+        contains(&self.directories, path)
+    }
+
+    fn is_following(&self, extension: Option<&OsStr>) -> bool {
+        let extension = extension.and_then(OsStr::to_str);
+        extension.is_some_and(|extension| self.following.contains(extension))
+    }
+}
+
+/// Whether a path is one of these, or lies below one.
+fn contains(paths: &BTreeSet<PathBuf>, path: &Path) -> bool {
+    path.ancestors().any(|above| paths.contains(above))
+}
+
+/// Returns a path, and where it leads if it has links.
+fn with_target(path: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    [normalize(path)].into_iter().chain(path.real_path().ok())
+}

@@ -1,0 +1,255 @@
+//! Runs the tests at the commit that is checked out, always by the request of the start.
+
+use std::collections::HashSet;
+use std::num::NonZeroU32;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use flotilla_judge::{Masks, identify};
+use flotilla_messages::{Outcome, Output, StopReason, TestReport};
+use flotilla_report::diff::{Results, Seen};
+use flotilla_report::record::{RecordStore, RunRef};
+use flotilla_run::history;
+use flotilla_run::request::{BUILTIN, Order, Outputs, Policy, Selection};
+use flotilla_run::tree::engines::fixed_engines;
+use flotilla_run::tree::left_out;
+use flotilla_run::{Intent, Request, RunContext, Stop};
+use flotilla_suites::{Filter, FlakyTests, Repeats, SETTINGS_FILE};
+
+use super::error::BisectError;
+use super::pinned::TestFiles;
+use super::question::{Sample, Samples};
+
+/// Runs tests without recording anything: results of old commits must not get into the history of today's.
+pub struct Tester<'a> {
+    start: Request,
+    context: &'a RunContext,
+    /// What differs between two outputs of one failure. It is known once the tests were planned.
+    masks: Option<Masks>,
+    /// The recorded runs of the starting commit's build.
+    store: Option<RecordStore>,
+}
+
+impl<'a> Tester<'a> {
+    /// Creates the tester of the user's request.
+    pub fn new(request: Request, context: &'a RunContext) -> Self {
+        let selection = Selection {
+            run_skipped: true,
+            flaky_from_history: false,
+            flaky_tests: Some(FlakyTests::Run),
+            ..request.selection
+        };
+        let policy = Policy {
+            expects_passes: true,
+            retries: Some(0),
+            hunts_flaky_tests: true,
+            order: Order::Listed,
+            list_timeout: request.policy.list_timeout,
+            confirm_failures: request.policy.confirm_failures,
+            allows_changing_inputs: request.policy.allows_changing_inputs,
+            stacks: request.policy.stacks,
+            no_history: request.policy.no_history,
+            ..Policy::default()
+        };
+        let outputs = Outputs {
+            // With `-v`, each run shows its commands and failures.
+            console: request.outputs.console.filter(|console| console.verbose),
+            keeps_reports: true,
+            ..Outputs::default()
+        };
+        Self {
+            start: Request {
+                selection,
+                policy,
+                outputs,
+                ..request
+            },
+            context,
+            masks: None,
+            store: None,
+        }
+    }
+
+    /// Returns the meaning of the signal that came, if one did.
+    pub fn signal(&self) -> Option<StopReason> {
+        self.context.signal()
+    }
+
+    /// Fails if a signal has come.
+    pub fn check_signal(&self) -> Result<(), BisectError> {
+        match self.signal() {
+            Some(reason) => Err(BisectError::Interrupted(reason)),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the directory of the suites.
+    pub fn test_root(&self) -> PathBuf {
+        left_out::test_root(&self.start.subject)
+    }
+
+    /// Plans the tests that the user has selected, and returns their files.
+    pub fn files(&mut self) -> Result<TestFiles, BisectError> {
+        let request = &self.start;
+        let subject = &request.subject;
+        let plan = match self.context.plan(request, Intent::Check) {
+            Ok(plan) => plan,
+            Err(Stop::Signal(reason)) => return Err(BisectError::Interrupted(reason)),
+            Err(Stop::Error(error)) => return Err(BisectError::Plan(Box::new(error))),
+        };
+
+        let engines = fixed_engines(&plan.products, request);
+        let temp_dir = request.invocation.temp_dir.clone();
+        let temp_dir = temp_dir.unwrap_or_else(std::env::temp_dir);
+        self.masks = Some(Masks::new(&subject.root, &engines, &temp_dir));
+        let history_file = history::place(&plan.products.descriptions(), &plan.root, request);
+        self.store = history_file.as_deref().map(RecordStore::beside);
+
+        let mut settings = vec![PathBuf::from(SETTINGS_FILE)];
+        settings.extend_from_slice(&subject.expectations);
+        settings.extend_from_slice(&subject.skip_list);
+        settings.extend(subject.host.iter().map(PathBuf::from));
+        let shell = subject.shell.as_ref().filter(|shell| *shell != BUILTIN);
+        let entries = plan.cases.entries();
+        Ok(TestFiles {
+            root: subject.root.clone(),
+            cases: entries
+                .filter_map(|entry| plan.cases.case(entry.id).ok())
+                .collect(),
+            sources: plan.products.test_sources(),
+            settings: settings
+                .iter()
+                .map(|file| subject.root.join(file))
+                .collect(),
+            shell: shell.map(|shell| subject.root.join(shell)),
+        })
+    }
+
+    /// Runs each of these tests `runs` times, or only until one fails. Without names, it runs all that the user has selected.
+    /// The inner error says why no test could run.
+    ///
+    /// # Errors
+    /// A signal has come.
+    pub fn run(
+        &self,
+        tests: &[String],
+        runs: u32,
+        ends_at_failure: bool,
+    ) -> Result<Result<Samples, String>, BisectError> {
+        let has_seed = self
+            .start
+            .invocation
+            .random_seed
+            .is_some_and(|seed| seed != 0);
+        let repeats = match NonZeroU32::new(runs).filter(|runs| runs.get() > 1) {
+            Some(runs) if has_seed => Repeats::Same(runs),
+            Some(runs) => Repeats::Seeds(runs),
+            None => Repeats::Once,
+        };
+        let request = Request {
+            selection: self.selection(tests),
+            policy: Policy {
+                repeats,
+                no_history: true,
+                max_fail: Some(ends_at_failure.into()),
+                ..self.start.policy.clone()
+            },
+            ..self.start.clone()
+        };
+        let record = flotilla_run::run(&request, self.context);
+        self.check_signal()?;
+        if record.reports.is_empty() || record.error.is_some() {
+            return Ok(Err(record.conclusion().gaps.join("; ")));
+        }
+        let mut samples = Samples::new();
+        for report in &record.reports {
+            let name = repeats.shared_name(&report.name).to_string();
+            let sample = self.sample(report, &name);
+            samples.entry(name).or_default().push(sample);
+        }
+        Ok(Ok(samples))
+    }
+
+    /// Returns the selection of the tests with these names, or else the user's.
+    fn selection(&self, tests: &[String]) -> Selection {
+        let selection = self.start.selection.clone();
+        if tests.is_empty() {
+            return selection;
+        }
+        // The options that choose among tests have done their work, and could leave one out at another commit.
+        Selection {
+            tests: tests.to_vec(),
+            may_be_part: false,
+            test_list: None,
+            exclude: Vec::new(),
+            filters: Vec::new(),
+            shard: None,
+            rerun_failed: None,
+            slow_tests: Filter::DontCare,
+            pass_fail_tests: Filter::DontCare,
+            recalled: Some(Arc::default()),
+            ..selection
+        }
+    }
+
+    fn sample(&self, report: &TestReport, name: &str) -> Sample {
+        let why = report.why.as_deref().unwrap_or("no reason is known");
+        if report.outcome == Outcome::Skip {
+            return Sample::Void(format!("{name} skipped itself"));
+        }
+        if report.output.is_none() {
+            return Sample::Void(format!("{name} cannot run: {why}"));
+        }
+        if report.outcome == Outcome::Pass {
+            return Sample::Passed;
+        }
+        if report.output.as_ref().is_some_and(Output::shows_no_start) {
+            return Sample::Void(format!("the program of {name} did not start"));
+        }
+        match self
+            .masks
+            .as_ref()
+            .and_then(|masks| identify(report, masks))
+        {
+            Some(failure) => Sample::Failed(Box::new(failure)),
+            None => Sample::Void(format!("{name} has no verdict: {why}")),
+        }
+    }
+
+    /// Returns the commits at which recorded runs have passed these tests, the latest first.
+    pub fn recorded_passes(&self, tests: &[String]) -> Vec<String> {
+        let Some(store) = &self.store else {
+            return Vec::new();
+        };
+        let mut commits = Vec::new();
+        for number in store.numbers().unwrap_or_default().into_iter().rev() {
+            if let Some(commit) = commit_if_passed(store, number, tests)
+                && !commits.contains(&commit)
+            {
+                commits.push(commit);
+            }
+        }
+        commits
+    }
+}
+
+/// Returns the commit of a recorded run, if some of these tests have passed in it and none has failed unexpectedly. Known
+/// failures are among the tests if the user has named a whole suite.
+fn commit_if_passed(store: &RecordStore, run: u64, tests: &[String]) -> Option<String> {
+    let mut reader = store.open(&RunRef::Number(run)).ok()?;
+    let commit = reader.info().commit.clone()?;
+    let results = Results::from_run(&mut reader).ok()?;
+    let wanted: HashSet<&String> = tests.iter().collect();
+    let mut has_pass = false;
+    for test in results
+        .ran()
+        .filter(|test| wanted.contains(&test.to_string()))
+    {
+        match results.seen(test) {
+            Seen::Verdict(verdict) if verdict.outcome == Outcome::Pass => has_pass = true,
+            Seen::Verdict(verdict) if !verdict.as_expected => return None,
+            _ => {}
+        }
+    }
+    has_pass.then_some(commit)
+}

@@ -1,0 +1,212 @@
+//! The question is that of the starting commit, and only the engine varies.
+
+use support::says;
+
+use super::project::{Project, names, range};
+
+#[test]
+fn settings_and_suite_toml_are_those_of_the_starting_commit() {
+    Project::new(
+        r#"put test/s/sum.sh '[ "$SUM" = 4 ] || echo MISMATCH'; suite test/s '{shell} {file}'
+           commit good; engine SUM=5; commit bug c3
+           echo 'shell = "out/engine"' >runner.toml; commit adopt
+           suite test/s '{shell} {file}' 'judge.stdout-not = "MISMATCH"'; commit stricter c6"#,
+    )
+    .finds_the_bug();
+}
+
+#[test]
+fn a_commit_that_only_adds_the_assertion_is_not_blamed_wherever_the_assertion_is() {
+    let places = [
+        ("test/s/sum.sh", ""),
+        (
+            "test/common/check",
+            "put test/s/sum.sh '. test/common/check'",
+        ),
+        (
+            "tools/check",
+            ": >test/s/sum.sh; suite test/s 'out/engine tools/check {file}'",
+        ),
+        (
+            "tools/check",
+            ": >test/s/sum.sh; put tools/run 'exec out/engine tools/check'; suite test/s 'sh tools/run {file}' \"inputs = ['tools']\"",
+        ),
+        (
+            "spec/check",
+            "put spec/sum.sh '. spec/check'; suite test/s 'out/engine {file}' \"dir = '../../spec'\"",
+        ),
+        ("harness/check", "put test/s/sum.sh '. harness/check'"),
+        ("shared/check", "ln -sf ../../shared/check test/s/sum.sh"),
+    ];
+    for (file, setup) in places {
+        Project::new(&format!(
+            "{setup}
+             put {file} true; commit good; engine SUM=5; commit bug c3; sum_test {file}; commit assertion c5"
+        ))
+        .finds_the_bug();
+    }
+}
+
+#[test]
+fn an_engine_that_is_a_tracked_script_follows_each_commit() {
+    let history = "commit good c2; engine SUM=5; commit bug c4";
+    let project = Project::new(&format!(
+        "suite test/s 'sh src/engine.sh {{file}}'; {history}"
+    ));
+    says(
+        &project.finds_the_bug(),
+        0,
+        &["part of the engine: src/engine.sh"],
+    );
+
+    let project = Project::new(&format!(
+        "chmod +x src/engine.sh; mv src test/; ln -s test/src src; suite test/s 'sh {{shell}} {{file}}'; {history}"
+    ));
+    names(
+        &project.bisect(&["s/sum", "--shell=test/src/engine.sh"]),
+        "bug",
+    );
+}
+
+#[test]
+fn tests_that_were_renamed_or_deleted_since_are_gone_in_old_commits_too() {
+    // With both files, two tests would have one name. And the old file of expected output would be compared.
+    Project::new(
+        "mv test/s/sum.sh test/s/sum.old; put test/s/sum.txt 'old output'
+         put test/s/suite.toml 'not valid'; commit good; engine SUM=5; commit bug c3
+         git mv test/s/sum.old test/s/sum.sh; rm test/s/sum.txt; suite test/s
+         sed -i \"s/'[*].sh'/'*.{sh,old,txt}'/\" test/s/suite.toml; commit rename",
+    )
+    .finds_the_bug();
+}
+
+#[test]
+fn tests_are_put_in_place_after_a_build_that_overwrites_or_deletes_them() {
+    for damage in [
+        "echo true >test/s/sum.sh",
+        "rm -rf test",
+        "git checkout -q good -- test",
+    ] {
+        Project::new(&format!(
+            "echo '{damage}' >>build.sh; put test/s/sum.sh true; commit good; engine SUM=5; commit bug c3
+             sum_test test/s/sum.sh; commit assertion"
+        ))
+        .finds_the_bug();
+    }
+}
+
+#[test]
+fn an_untracked_test_outlasts_old_builds_and_an_old_test_of_its_name() {
+    Project::new(
+        "cp build.sh plain.sh; put test/s/sum.sh true; commit good
+         git rm -q test/s/sum.sh; echo 'git clean -qfd' >>build.sh; commit cleans
+         engine SUM=5; commit bug; cp plain.sh build.sh; commit c4; sum_test test/s/sum.sh",
+    )
+    .finds_the_bug();
+}
+
+#[test]
+fn a_compiled_test_follows_each_commit() {
+    // The setup compiles the test, and so sees the sources as they are after the build. The new one would not compile
+    // with the old engine.
+    let project = Project::new(
+        r#"put test/s/suite.toml "kind = 'list'
+list = 'echo sum'
+setup = 'cp test/s/sum.c out/sum'
+command = 'out/engine out/{name}'"
+           sum_test test/s/sum.c; commit good; engine SUM=5; commit bug c3
+           engine 'SUM=5; TOTAL=5'; sed -i s/SUM/TOTAL/g test/s/sum.c; commit rename"#,
+    );
+    project.finds_the_bug();
+}
+
+#[test]
+fn marks_of_skip_and_failure_are_ignored() {
+    for mark in ["SKIP", "FAIL"] {
+        let project = Project::new(&format!(
+            "echo 'expectations = [\"known.txt\"]' >runner.toml; : >known.txt
+             commit good; engine SUM=5; echo 's/sum {mark}' >known.txt; commit bug c3; : >known.txt; commit unmark"
+        ));
+        project.finds_the_bug();
+        project.script("git revert --no-edit HEAD");
+        project.finds_the_bug();
+    }
+}
+
+#[test]
+fn a_build_that_succeeds_without_making_the_engine_does_not_get_that_of_another_commit_judged() {
+    let project = Project::new(
+        "echo true >>build.sh; commit good; engine SUM=5; commit bug; mv src source; commit moves c4 c5
+         mv source src; commit back",
+    );
+    says(&project.finds_the_bug(), 0, &["out/engine does not exist"]);
+}
+
+/// A crash lies between the good commit and the bug, and is mended by `mend`.
+fn with_mended_crash(mend: &str) -> Project {
+    Project::new(&format!(
+        "commit good c2; engine 'kill -SEGV $$'; commit crash c4 c5; {mend}; commit c8"
+    ))
+}
+
+#[test]
+fn a_commit_that_fails_in_another_way_is_skipped_unless_any_failure_counts() {
+    let project = with_mended_crash("engine SUM=4; commit mend; engine SUM=5; commit bug");
+    says(
+        &project.finds_the_bug(),
+        0,
+        &["skipped: s/sum fails in another way: CRASH"],
+    );
+    names(&project.bisect(&["s/sum", "--any-failure"]), "crash");
+}
+
+#[test]
+fn a_bug_that_another_failure_hides_is_named_as_a_range() {
+    let ran = with_mended_crash("engine SUM=5; commit mend").bisect(&["s/sum"]);
+    assert_eq!(range(&ran), ["crash", "c4", "c5", "mend"]);
+    says(&ran, 1, &["--any-failure"]);
+}
+
+#[test]
+fn a_failure_that_differs_each_time_needs_any_failure() {
+    let project = Project::new(
+        "commit good c2; engine 'echo x >>out/count; SUM=$(tr -d \"\\n\" <out/count)'; commit bug c4",
+    );
+    says(
+        &project.bisect(&["s/sum", "-j1"]),
+        2,
+        &["in a different way each time", "--any-failure"],
+    );
+    names(&project.bisect(&["s/sum", "--any-failure"]), "bug");
+}
+
+#[test]
+fn a_test_that_fails_at_the_good_commit_too_is_left_out() {
+    let project =
+        Project::new("put test/s/never.sh 'exit 1'; commit good c2; engine SUM=5; commit bug c4");
+    let ran = project.bisect(&["s"]);
+    names(&ran, "bug");
+    says(&ran, 0, &["s/never is left out"]);
+}
+
+#[test]
+fn rerun_failed_bisects_the_failures_of_the_last_run() {
+    let project = Project::new(
+        "put test/s/other.sh '[ -z \"$OTHER\" ]'; commit good; engine 'SUM=4 OTHER=1'; commit other
+         engine 'SUM=5 OTHER=1'; commit bug c4; sh build.sh; \"$RUNNER\" --no-network s/sum || true",
+    );
+    names(
+        &project.bisect(&["--rerun-failed", "-v", "--color=always"]),
+        "bug",
+    );
+}
+
+#[test]
+fn a_bug_on_a_merged_branch_is_found() {
+    Project::new(
+        "commit c0; git checkout -qb side; git checkout -q main; commit good c2 c3
+         git checkout -q side; : >side; git add side; git commit -qm harmless; engine SUM=5; git commit -qam bug
+         git checkout -q main; git merge -q --no-edit side; commit c6",
+    )
+    .finds_the_bug();
+}
