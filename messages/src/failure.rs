@@ -38,6 +38,8 @@ pub struct Symptoms {
     pub last_lines: Vec<String>,
     /// Text that may or may not belong to the failure. A difference in it leaves the comparison open.
     pub hints: Vec<String>,
+    /// The places in native code that a compiled test names. Another line may be the same assertion in an edited file.
+    pub native_places: Vec<String>,
     /// Whether a part of the output that may matter was cut.
     pub is_partial: bool,
 }
@@ -69,6 +71,12 @@ impl Failure {
         self.symptoms.compare(&other.symptoms)
     }
 
+    /// Whether two failures that are not known to differ have printed different things that may matter. If not, there is
+    /// nothing by which they could be told apart.
+    pub fn has_other_hints(&self, other: &Self) -> bool {
+        self.outcome != Outcome::Timeout && self.symptoms.has_other_hints(&other.symptoms)
+    }
+
     /// Whether this is a crash that only a debugger could tell from another one.
     pub fn lacks_frames(&self) -> bool {
         let symptoms = &self.symptoms;
@@ -96,10 +104,17 @@ impl Symptoms {
             }
         }
         let is_partial = self.is_partial || other.is_partial;
-        if is_partial || frames_differ || last_lines_differ || self.hints != other.hints {
+        if is_partial || self.has_other_hints(other) || self.native_places != other.native_places {
             return Likeness::Unknown;
         }
         Likeness::Same
+    }
+
+    fn has_other_hints(&self, other: &Self) -> bool {
+        let have_frames = !self.frames.is_empty() && !other.frames.is_empty();
+        (have_frames && self.frames != other.frames)
+            || self.last_lines != other.last_lines
+            || self.hints != other.hints
     }
 }
 
@@ -129,8 +144,9 @@ mod tests {
             (messages, frames, last_lines, hints) in (texts(), texts(), texts(), texts()),
             (is_explained, is_crash, is_partial) in any::<(bool, bool, bool)>(),
         ) -> Failure {
-            let own_lines = Vec::new();
-            let symptoms = Symptoms { own_lines, messages, is_explained, is_crash, frames, last_lines, hints, is_partial };
+            let symptoms = Symptoms {
+                messages, is_explained, is_crash, frames, last_lines, hints, is_partial, ..Symptoms::default()
+            };
             Failure { outcome, exit: Some(Exit::Code(1)), reason: String::new(), symptoms }
         }
     }

@@ -111,7 +111,7 @@ pub enum StopReason {
     EngineChanged,
     /// `--rerun-failed` has found that no test failed. That is no fault.
     NothingToRerun,
-    /// The time ran out before any test ended, in a run that only repeats an earlier one. That is no fault.
+    /// The time ran out in a run that only repeats one in which every test has passed. That is no fault.
     NoTimeLeft,
     /// An error came before the first test: [`RunEnd::cause`](crate::RunEnd::cause).
     CouldNotStart {
@@ -541,7 +541,10 @@ impl Conclusion {
         let failures = failures(summary);
         let mut gaps = Vec::from_iter(early_end(summary, cause));
         gaps.extend(omissions.iter().map(|omission| omission.reason.clone()));
-        let had_work = summary.stopped != Some(StopReason::NothingToRerun);
+        let had_work = !matches!(
+            summary.stopped,
+            Some(StopReason::NothingToRerun | StopReason::NoTimeLeft)
+        );
         if gaps.is_empty() && had_work && summary.counts.finished() == 0 {
             gaps.push("no test ran".into());
         }
@@ -629,7 +632,7 @@ fn failures(summary: &Summary) -> Vec<String> {
 fn early_end(summary: &Summary, cause: Option<&str>) -> Option<String> {
     match summary.stopped? {
         StopReason::TooManyFailures(_) | StopReason::TotalTimeout if !summary.is_partial() => None,
-        StopReason::NothingToRerun => None,
+        StopReason::NothingToRerun | StopReason::NoTimeLeft => None,
         StopReason::CouldNotStart { .. } if cause.is_some() => cause.map(String::from),
         _ => {
             let not_run = summary.not_run_text()?;

@@ -2,7 +2,6 @@
 
 use std::process::Command;
 
-use flotilla_messages::for_tests::skipped;
 use support::runs::text;
 use support::{Fixture, Ran, says};
 
@@ -143,6 +142,7 @@ fn a_baseline_that_fails_the_tests_that_pass_is_refused() {
 }
 
 #[test]
+#[ignore = "needs gdb"]
 fn two_crashes_are_compared_by_their_stacks_whatever_the_budget_for_stacks() {
     let run = "exec ./program$OLD";
     let tree = tree(&[("a", run), ("b", run), ("moved", &format!("{run} moved"))]);
@@ -156,10 +156,7 @@ fn two_crashes_are_compared_by_their_stacks_whatever_the_budget_for_stacks() {
         let mut cc = Command::new("cc");
         cc.args(["-g", "program.c", "-o", program])
             .current_dir(tree.root());
-        if which::which("gdb").is_err() || !cc.status().is_ok_and(|status| status.success()) {
-            skipped("cc and gdb");
-            return;
-        }
+        assert!(cc.status().unwrap().success());
     }
     let lines = [
         "mjsunit/moved (default): CRASH (new): ",

@@ -254,3 +254,45 @@ fn a_runner_that_is_deleted_stops_and_leaves_its_last_report() {
     assert!(text(&tree, "printed").contains("was replaced or deleted while it ran"));
     assert_eq!(text(&tree, "junit.xml"), report);
 }
+
+#[test]
+fn what_a_suite_declares_or_a_test_only_mentions_starts_a_run() {
+    let tree = Fixture::empty();
+    let suite = "kind = 'files'\nfiles = '*.sh'\ncommand = 'sh {file}'\nsetup = 'sh tools/setup'\ninputs = ['data']\n";
+    tree.file("test/s/suite.toml", suite);
+    tree.file("test/s/a.sh", ". $(dirname $0)/helper.inc");
+    let files = ["tools/setup", "data/deep/x", "test/s/helper.inc"];
+    for file in files {
+        tree.file(file, "");
+    }
+    let mut watching = Watching::with(&tree, runner_path(), &[]);
+    watching.await_runs(1);
+    for (count, file) in (2..).zip(files) {
+        tree.file(file, "true");
+        watching.expect_run(count, &format!("{file} has changed."), "1 passed");
+    }
+    watching.interrupt();
+}
+
+#[test]
+fn tests_that_write_their_own_files_do_not_run_for_ever() {
+    for (script, runs) in [
+        ("cp test/s/a.out copy; cp copy test/s/a.out", 1),
+        ("echo \\# $$ >>test/s/helper.inc", 3),
+    ] {
+        let tree = project();
+        tree.file("test/s/b.sh", script);
+        tree.file("test/s/b.out", "");
+        let mut watching = Watching::with(&tree, runner_path(), &[]);
+        let last = watching.await_runs(runs);
+        assert_eq!(
+            last.contains("the tests may be the cause"),
+            runs > 1,
+            "{last}"
+        );
+        // This file comes last in the order of paths, so a run for any other one would be named after that.
+        tree.file("test/s/suite.toml", text(&tree, "test/s/suite.toml") + "\n");
+        watching.expect_run(runs + 1, "suite.toml has changed.", "2 passed");
+        watching.interrupt();
+    }
+}

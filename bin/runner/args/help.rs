@@ -62,8 +62,17 @@ pub fn showing_only(command: Command, ids: &[&str]) -> Command {
     })
 }
 
-/// Options of other runners that this one lacks, separated by blanks, with what to type instead.
-const TIPS: [(&str, &str); 8] = [
+/// Options that people may expect and this runner lacks, separated by blanks, with what to type instead.
+const TIPS: [(&str, &str); 11] = [
+    ("-q", "--quiet prints only failures and the summary"),
+    (
+        "--remote-jobs",
+        "remote.jobs is a key of runner.toml; for one run, set FLOTILLA_RUNNER__REMOTE__JOBS",
+    ),
+    (
+        "--worker-binaries",
+        "launch.worker-binaries is a key of runner.toml; for one run, set FLOTILLA_RUNNER__LAUNCH__WORKER_BINARIES",
+    ),
     (
         "-k -R --gtest_filter",
         "'runner WORD' runs the tests whose names contain WORD; -E takes an expression",

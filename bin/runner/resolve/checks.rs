@@ -4,7 +4,6 @@ use std::ffi::OsString;
 
 use flotilla_messages::{System, with_bytes_shown};
 use flotilla_run::Request;
-use flotilla_suites::OwnRunnerError;
 
 use super::error::ResolveError;
 use super::groups::Given;
@@ -106,7 +105,7 @@ fn conflict(given: &Given<'_>, request: &Request) -> Option<&'static str> {
 fn check_verifiable(request: &Request) -> Result<(), ResolveError> {
     let selection = &request.selection;
     if request.subject.untrusted_tree {
-        return Err(OwnRunnerError::Untrusted.into());
+        return Err(ResolveError::UntrustedRunner);
     }
     if !selection.exclude.is_empty() {
         return Err(ResolveError::NotVerifiable("--exclude"));

@@ -27,7 +27,7 @@ pub enum ResolveError {
     #[error(transparent)]
     Foreign(#[from] ForeignTree),
     #[error(transparent)]
-    Config(#[from] ConfigError),
+    Config(Box<ConfigError>),
     #[error("{0}: the name of a test is empty; is a variable unset?")]
     EmptyName(&'static str),
     #[error("invalid test name {0}: not UTF-8")]
@@ -43,17 +43,24 @@ pub enum ResolveError {
     Refused(String),
     #[error("verify does not take {0}: the tree's own runner has no such thing")]
     NotVerifiable(&'static str),
-    #[error(transparent)]
-    OwnRunner(#[from] OwnRunnerError),
+    #[error("{}", OwnRunnerError::Untrusted)]
+    UntrustedRunner,
+}
+
+impl From<ConfigError> for ResolveError {
+    fn from(error: ConfigError) -> Self {
+        Self::Config(Box::new(error))
+    }
 }
 
 impl ResolveError {
     /// Tells errors that the user can mend on the command line from those of the tree or the machine.
     pub fn exit_code(&self) -> ExitCode {
         match self {
-            Self::Foreign(_)
-            | Self::Config(ConfigError::OtherOwner { .. })
-            | Self::OwnRunner(_) => ExitCode::Broken,
+            Self::Config(error) if matches!(**error, ConfigError::OtherOwner { .. }) => {
+                ExitCode::Broken
+            }
+            Self::Foreign(_) | Self::UntrustedRunner => ExitCode::Broken,
             Self::Root(..)
             | Self::NoRoot
             | Self::NoGoogleTest(_)

@@ -134,7 +134,7 @@ impl Tree {
         for word in words {
             match word.split_once('=') {
                 Some((name, value)) if word.starts_with(char::is_uppercase) => {
-                    variables.push((name.into(), value.into()))
+                    variables.push((name.into(), value.into()));
                 }
                 _ => argv.push(word.into()),
             }
@@ -148,7 +148,7 @@ impl Tree {
         let mode = Mode::new(&args);
         let said = std::cell::RefCell::new(Vec::new());
         let request = resolve(&args, &mode, &environment, &|note| {
-            said.borrow_mut().push(note)
+            said.borrow_mut().push(note);
         });
         let mut said = said.take();
         let request = request.unwrap_or_else(|refusal| {

@@ -94,9 +94,10 @@ impl<'t> ErrorReport<'t> {
         words.join(" ")
     }
 
-    /// Whether these words are printed before it.
+    /// Whether these words are printed before it, as those of another error. The built-in shell prints one error twice.
     pub(super) fn comes_after(&self, words: &str) -> bool {
-        String::from_utf8_lossy(&self.text[..self.whole().start()]).contains(words)
+        let before = String::from_utf8_lossy(&self.text[..self.whole().start()]);
+        before.contains(words) && !self.message_on_one_line().contains(words)
     }
 
     /// Whether this is a further error after `earlier`. d8 repeats an error below the `^` that points into the source.

@@ -43,7 +43,7 @@ static FILLER: LazyLock<Regex> = LazyLock::new(|| {
 
 /// A line that speaks of a failure, in no format that is known.
 static COMPLAINT: LazyLock<Regex> =
-    LazyLock::new(|| constant_regex(r"(?i)\bnot ok\b|fail|error|fatal|^SUMMARY: "));
+    LazyLock::new(|| constant_regex(r"(?i)\bnot ok\b|fail|error|fatal|mismatch|^SUMMARY: "));
 
 /// Returns the failure of an attempt; `None` if the test passed or skipped itself.
 ///
@@ -266,7 +266,7 @@ impl Reader<'_> {
             // The test is compiled into its program. Another line may be another assertion of the test, or the same
             // one in a file that was edited.
             for line in lossy.lines().filter(|line| !FILLER.is_match(line)) {
-                self.symptoms.hints.extend(native_places(line));
+                self.symptoms.native_places.extend(native_places(line));
             }
             self.read_script_frames(&lossy, "");
             return;

@@ -69,7 +69,7 @@ static RULES: LazyLock<Vec<(Regex, &str)>> = LazyLock::new(|| {
 
 /// A duration, or a long hexadecimal number. The group `value` is the sign that an assertion has printed it.
 static MEASURE: LazyLock<Regex> = LazyLock::new(|| {
-    let value = r#"["'`<«]|\b(?:expected|found|got|actual|was|is|be|vs\.?):? |[=!]= |^\s*[+-]\s*"#;
+    let value = r#"["'`<«]|\b(?:expected|wanted|found|got|gave|received|returned|actual|was|is|be|vs\.?):? |[=!]= |^\s*[+-]\s*"#;
     let unit = "[nuµm]?s|secs?|(?:milli|micro|nano)?seconds?";
     let duration = format!(r"(?:[0-9]+m)?[0-9]+(?:\.[0-9]+)? ?(?:{unit})");
     let address = "0x0*[1-9a-fA-F][0-9a-fA-F]{8,14}";

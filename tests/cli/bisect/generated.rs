@@ -141,7 +141,7 @@ impl Commit {
             9 | 10 => {
                 self.lib = rng
                     .choice([Lib::Vendored, Lib::Submodule, Lib::Lost])
-                    .unwrap()
+                    .unwrap();
             }
             _ => self.make_judgeable(),
         }
@@ -352,7 +352,7 @@ fn the_planted_commit_is_named_if_it_and_its_parents_can_be_judged_and_no_other_
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "slow: .ci/full long"]
 fn many_histories_have_no_wrong_commit() {
     bisect_histories(MANY);
 }

@@ -35,6 +35,11 @@ fn a_commit_that_only_adds_the_assertion_is_not_blamed_wherever_the_assertion_is
             "spec/check",
             "put spec/sum.sh '. spec/check'; suite test/s 'out/engine {file}' \"dir = '../../spec'\"",
         ),
+        (
+            "tools/check",
+            "put test/s/sum.sh '. $CHECK'; suite test/s 'out/engine {file}' \"env = { CHECK = 'tools/check' }\"",
+        ),
+        ("test/s/check.h", "put test/s/sum.sh '. test/s/check.h'"),
         ("harness/check", "put test/s/sum.sh '. harness/check'"),
         ("shared/check", "ln -sf ../../shared/check test/s/sum.sh"),
     ];
@@ -209,4 +214,64 @@ fn a_bug_on_a_merged_branch_is_found() {
          git checkout -q main; git merge -q --no-edit side; commit c6",
     )
     .finds_the_bug();
+}
+
+/// Regression: the names of tests without variants were not found in the record.
+#[test]
+fn a_project_finds_its_good_commit_in_a_recorded_run() {
+    let project = Project::new(
+        "commit good; sh build.sh; $RUNNER --no-network; engine SUM=5; commit bug later",
+    );
+    let mut command = project.command(support::runner_path());
+    command.args(["bisect", "--no-network", "s/sum", "--build", "sh build.sh"]);
+    names(&support::Ran(command.output().unwrap()), "bug");
+}
+
+#[test]
+fn a_file_that_may_be_the_harness_or_the_engine_gives_the_commits_of_both_readings() {
+    let histories = [
+        // The file is a harness.
+        "put test/s/sum.sh '. tools/check'; put tools/check true; commit good; engine SUM=5; commit bug c3
+         sum_test tools/check; commit innocent c5",
+        // The file is a part of the engine.
+        "suite test/s 'sh src/engine.sh {file}'; put src/lib.sh 'SUM=4; FAST=4'; engine '. src/lib.sh'; commit good
+         put src/lib.sh 'SUM=4; FAST=5'; commit innocent c3; engine '. src/lib.sh; SUM=$FAST'; commit bug c5",
+    ];
+    for history in histories {
+        let ran = Project::new(history).bisect(&["s/sum"]);
+        says(&ran, 1, &["The answer depends on these files"]);
+        let stdout = ran.stdout();
+        let (_, range) = stdout.split_once("oldest first:").unwrap();
+        assert!(
+            range.contains(" bug\n") && range.contains(" innocent\n"),
+            "{range}"
+        );
+    }
+}
+
+#[test]
+fn a_library_of_the_engine_that_the_command_names_follows_each_commit() {
+    Project::new(
+        "suite test/s 'out/engine src/std.sh {file}'; put src/std.sh SUM=4; commit good c2
+         put src/std.sh SUM=5; commit bug c4",
+    )
+    .finds_the_bug();
+}
+
+#[test]
+fn another_failed_check_before_the_same_last_lines_is_another_failure() {
+    Project::new(
+        r#"put test/s/sum.sh '[ "$SUM" = 4 ] && exit; echo "not ok - $SUM"; seq 12; exit 1'; commit good
+           engine SUM=9; commit other c3 c4; engine SUM=4; commit repair; engine SUM=5; commit bug"#,
+    )
+    .finds_the_bug();
+}
+
+#[test]
+fn an_engine_outside_the_repository_is_not_judged_for_a_later_commit() {
+    let project = Project::new(
+        "put build.sh 'cp src/engine.sh ../engine; chmod +x ../engine; true'; suite test/s '{shell} {file}'
+         commit good; engine SUM=5; commit bug; mv src source; commit broken c4 c5; mv source src; commit mended",
+    );
+    names(&project.bisect(&["s/sum", "--shell=../engine"]), "bug");
 }

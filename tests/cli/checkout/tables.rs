@@ -146,7 +146,11 @@ fn python_2_is_named() {
 #[test]
 fn python_that_hangs_is_ended_with_its_children() {
     let tree = tree();
-    let ran = list_tree(&tree, "sleep 1000 & wait", &["FLOTILLA_RUNNER__LIST_TIMEOUT=1"]);
+    let ran = list_tree(
+        &tree,
+        "sleep 1000 & wait",
+        &["FLOTILLA_RUNNER__LIST_TIMEOUT=1"],
+    );
     is_whole_and_doubted(
         &ran,
         &[

@@ -479,7 +479,7 @@ fn a_signal_while_the_run_is_planned() {
         tree.program(
             "out/Release/node",
             format!("#!/bin/sh\nkill -INT $PPID; {HANGS}"),
-        )
+        );
     };
     end(node(), change, "", 3).is_seen_as(Seen::Incomplete);
 }
@@ -539,6 +539,28 @@ fn a_report_in_a_missing_directory() {
     ended.is_seen_as(Seen::Incomplete);
     let stderr = ended.ran.stderr();
     assert_eq!(stderr.matches("cannot write").count(), 1, "{stderr}");
+}
+
+/// Regression: the exit code was 0, beside a JUnit report with an error.
+#[test]
+fn the_time_of_until_fail_ends_in_a_later_round() {
+    // The first run of `end` and the first round pass.
+    let script = format!("[ -e once ] && {HANGS}; : >once");
+    let ended = end_with(&script, "--until-fail --total-timeout-sec=10", 0);
+    let seen = [
+        ended.junit(),
+        ended.tap(),
+        ended.json(),
+        ended.flakiness(),
+        ended.events(),
+        ended.page("live.html"),
+    ];
+    assert_eq!(seen, [Seen::Green; 6]);
+    assert_eq!(
+        listed(&ended.tree).len(),
+        3,
+        "the last whole round is still recorded"
+    );
 }
 
 /// Regression: this was called an interruption.

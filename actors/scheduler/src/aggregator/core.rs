@@ -588,6 +588,7 @@ mod tests {
                 Counts {
                     expected: 1,
                     flaky: 1,
+                    flaky_failures: flaky_fails.into(),
                     ..Counts::default()
                 }
             );

@@ -542,6 +542,8 @@ impl Target {
             }
             _ => {
                 let path = followed(path);
+                // A path through `..` into a missing directory would be refused below, in other words.
+                path.parent().map(fs::metadata).transpose()?;
                 let (dir, name) = directory_and_name(&path)?;
                 dir.draft_with(name, Access::Usual)?;
                 check_not_locked(&path)?;

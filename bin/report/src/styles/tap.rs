@@ -72,7 +72,12 @@ impl Tap {
                 ));
             }
             None if !self.has_plan => self.add(&format!("1..{}\n", self.done)),
-            None => {}
+            None => {
+                // The plan counts the tests that a repetition had no time for.
+                for number in (self.done + 1..).take(end.not_run.len()) {
+                    self.add(&format!("ok {number} # skip no time was left\n"));
+                }
+            }
         }
     }
 }

@@ -53,13 +53,13 @@ pub(super) async fn finish(
         last,
         end,
     };
-    closing.conclude(Stage::Update);
     closing
         .recording
         .wait_for_log(&closing.files, interrupted())
         .await;
     closing.note_losses();
     closing.write_documents();
+    closing.conclude(Stage::Update);
     closing.settle();
     closing
         .recording

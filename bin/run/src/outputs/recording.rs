@@ -11,7 +11,9 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use flotilla_messages::{CaseId, Cases, Entry, Event, Labels, Reporter, TestCase, Unrunnable};
+use flotilla_messages::{
+    CaseId, Cases, Entry, Event, EventKind, Labels, Reporter, StopReason, TestCase, Unrunnable,
+};
 use flotilla_os::stdio::{names_stream, take_stdout};
 use flotilla_report::record::{
     Encoder, LogTail, LogWriter, RecordStore, RunFacts, RunInfo, RunReader, text_of,
@@ -88,6 +90,8 @@ pub struct Recording {
     store: Option<RecordStore>,
     /// The number of the record, once the log has started.
     number: Option<u64>,
+    /// The number of the record that this one takes the place of.
+    replaced: Option<u64>,
     /// The log while the run goes on.
     writer: Option<LogWriter>,
     /// The log after that.
@@ -147,12 +151,10 @@ impl Recording {
             match store.create(true) {
                 Ok(file) => record = Some(file),
                 Err(error) => {
-                    self.why_unrecorded = Some(format!("this run is not recorded: {error}"))
+                    self.why_unrecorded = Some(format!("this run is not recorded: {error}"));
                 }
             }
-            if let (Some(_), Some(number)) = (&record, replaced) {
-                store.remove(number);
-            }
+            self.replaced = replaced;
         }
         self.number = record.as_ref().map(|file| file.number);
         let events = self.events.as_mut().and_then(|(_, file)| file.take());
@@ -250,6 +252,13 @@ impl Recording {
             && store.size(number) > self.room
         {
             store.prune(number);
+        }
+        // A run that the time has cut short says less than the one before it.
+        let is_cut_short = matches!(&end.kind, EventKind::RunFinished(run) if run.summary.stopped == Some(StopReason::NoTimeLeft));
+        if let (Some(store), Some(_), Some(replaced)) = (&self.store, self.number, self.replaced)
+            && !is_cut_short
+        {
+            store.remove(replaced);
         }
         if let Some(page) = &self.page {
             page.show();

@@ -15,10 +15,10 @@ use flotilla_messages::{Event, EventKind, Reporter, RunEnd, RunStats, RunStatus}
 pub enum Stage {
     /// At once. It does not show the conclusion.
     Live,
-    /// Only if the tests ran to an orderly end. It changes files that people maintain.
-    Update,
     /// Again whenever the conclusion changes. It writes a whole file.
     Document,
+    /// Only if the tests ran to an orderly end. It changes files that people maintain.
+    Update,
     /// When the documents are written. It adds to a file.
     Log,
     /// When all files are written. It prints for programs.

@@ -1,10 +1,10 @@
 //! The files on which a run depends.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use flotilla_messages::case::named_files;
-use flotilla_messages::{Cases, TestCase};
+use flotilla_messages::Cases;
+use flotilla_messages::case::{named_files, normalize};
 use flotilla_store::engine::{survey, with_files_beside};
 use flotilla_suites::{Products, SETTINGS_FILE};
 
@@ -13,6 +13,7 @@ use crate::request::Request;
 use crate::tree::engines::fixed_engines;
 use crate::tree::environment::library_path;
 use crate::tree::left_out::test_root;
+use crate::tree::mentions;
 
 /// The files on which the selection and the results of a run depend. All paths are absolute. Some files do not exist, but
 /// would count if they did.
@@ -23,7 +24,8 @@ pub struct RunFiles {
     /// What people edit or build: the engines with their libraries and snapshots, the settings, the lists, and the source
     /// and the expected file of each test.
     pub inputs: BTreeSet<PathBuf>,
-    /// The other files that the commands of tests name. Most are harnesses, but a test may write to one.
+    /// The other files that tests name in their commands or their text, and the `inputs` of their suites, which may be
+    /// directories. Most are harnesses, but a test may write to one.
     pub named: BTreeSet<PathBuf>,
     /// The directories in which tests are found, at any depth.
     pub searched: BTreeSet<PathBuf>,
@@ -51,6 +53,7 @@ impl RunFiles {
     /// Returns the files of these tests of `products`.
     pub(super) fn from_tests(products: &Products, cases: &dyn Cases, request: &Request) -> Self {
         let mut files = Self::named_by(request);
+        let root = &request.subject.root;
         files.inputs.extend(products.describing_files());
         for engine in fixed_engines(products, request) {
             files.add_engine(engine, &library_path(request));
@@ -71,15 +74,34 @@ impl RunFiles {
             cases
         };
         let count = products.listing().count();
+        let mut sources = BTreeSet::new();
+        let mut certain = BTreeSet::new();
         for entry in cases.entries().take(count) {
             files.tests.insert(entry.history_key);
-            if let Some(source) = cases.source_file(entry.id) {
-                files.add_source(source);
-            }
+            sources.extend(cases.source_file(entry.id));
             if let Ok(case) = cases.case(entry.id) {
-                files.add_case(&case, &request.subject.root);
+                files.inputs.extend(
+                    case.expected_file
+                        .iter()
+                        .map(|file| root.join(file.relative())),
+                );
+                certain.extend(named_files(&case).map(|file| root.join(file)));
+                files.named.extend(mentions::in_command(&case, root));
             }
         }
+        for source in sources {
+            files.named.extend(mentions::in_script(&source, root));
+            files.add_source(source);
+        }
+        // Most of these were only words. What lies outside the tree is the machine's, such as `/bin/sh`.
+        files
+            .named
+            .retain(|path| path.starts_with(root) && path.is_file());
+        files.named.append(&mut certain);
+        let declared = products.test_sources().inputs.into_iter();
+        files
+            .named
+            .extend(declared.filter(|input| !root.starts_with(normalize(input))));
         files.named = &files.named - &files.inputs;
         files
     }
@@ -138,15 +160,5 @@ impl RunFiles {
             self.searched.extend(source.parent().map(PathBuf::from));
         }
         self.inputs.insert(source);
-    }
-
-    fn add_case(&mut self, case: &TestCase, root: &Path) {
-        self.inputs.extend(
-            case.expected_file
-                .iter()
-                .map(|file| root.join(file.relative())),
-        );
-        self.named
-            .extend(named_files(case).map(|file| root.join(file)));
     }
 }

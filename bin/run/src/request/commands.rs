@@ -40,6 +40,16 @@ impl Request {
             machines.remove(&["peer", "ssh", "slurm", "launch", "remote"]);
         }
         start.extend(machines.words(here));
+        // The history has the excused tests as failures, so the command would stay red without their excuse.
+        if let Some(baseline) = self
+            .policy
+            .baseline
+            .as_ref()
+            .filter(|baseline| baseline.excuses)
+        {
+            start.extend(option_words("baseline", Some(baseline.path.clone().into())));
+            start.extend(option_words("baseline-ok", None));
+        }
 
         let tests = &self.selection.tests;
         let is_exact = tests.iter().map(|test| test.len() + 1).sum::<usize>() <= MAX_TESTS_LEN;
@@ -226,7 +236,7 @@ mod tests {
                 changed.warm = Some(Warm {
                     tests: NonZeroU32::MIN,
                     checked_percent: None,
-                })
+                });
             },
             |changed| changed.node_args = vec!["--a".into()],
             |changed| changed.special_command = Some("a@b".into()),

@@ -72,7 +72,7 @@ pub enum CutOff {
     /// The run fails.
     Fails,
     /// Nothing, because the run only repeats one in which every test has passed. The history does not note these tests as
-    /// left to do, and it is no fault if none of them ends in time.
+    /// left to do, and the conclusion has no gap for them.
     Repetition,
 }
 

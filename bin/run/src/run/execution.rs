@@ -211,12 +211,11 @@ impl Execution<'_> {
         listeners
     }
 
-    /// Returns the end of the run. A repetition for which no time was left is no run without tests.
+    /// Returns the end of the run. A repetition that the time cuts short lacks nothing: all its tests have passed before.
     fn with_cut_off(&self, mut end: RunEnd) -> RunEnd {
         let summary = &mut end.summary;
         if self.request.policy.cut_off == CutOff::Repetition
             && summary.stopped == Some(StopReason::TotalTimeout)
-            && summary.counts.finished() == 0
         {
             summary.stopped = Some(StopReason::NoTimeLeft);
         }

@@ -4,6 +4,7 @@ pub mod builds;
 pub mod engines;
 pub mod environment;
 pub mod left_out;
+pub mod mentions;
 pub mod preparation;
 pub mod repository;
 pub mod root;

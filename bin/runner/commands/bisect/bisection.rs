@@ -33,6 +33,15 @@ pub enum Answer {
     },
 }
 
+impl Answer {
+    fn commits(&self) -> &[String] {
+        match self {
+            Self::Commit(commit) => std::slice::from_ref(commit),
+            Self::Range { commits, .. } => commits,
+        }
+    }
+}
+
 /// A search for one commit.
 pub struct Bisection<'a> {
     pub checkout: &'a mut Checkout,
@@ -58,7 +67,7 @@ impl Bisection<'_> {
         if let Some((revision, commit)) = good {
             let search = self.history.search(&commit)?;
             return match self.check_good(&commit, &search)? {
-                Finding::Passes => self.search(search),
+                Finding::Passes => self.search_both_ways(&commit, search),
                 finding => Err(BisectError::NotGood {
                     revision: revision.to_owned(),
                     finding: finding.to_string(),
@@ -72,7 +81,7 @@ impl Bisection<'_> {
             };
             let search = self.history.search(&commit)?;
             if matches!(self.check_good(&commit, &search)?, Finding::Passes) {
-                return self.search(search);
+                return self.search_both_ways(&commit, search);
             }
         }
         Err(BisectError::NoGoodCommit)
@@ -184,6 +193,42 @@ impl Bisection<'_> {
             say(&format!("  {finding}"));
         }
         Ok(finding)
+    }
+
+    /// Searches, and makes sure that the answer does not depend on whether the ambiguous files are tests or the engine. If it
+    /// does, the answer has the commits of both readings.
+    fn search_both_ways(&mut self, good: &str, search: Search) -> Result<Answer, BisectError> {
+        let answer = self.search(search)?;
+        let ambiguous = self.pinned.ambiguous();
+        if ambiguous.is_empty() || !self.history.changes_any(good, ambiguous)? {
+            return Ok(answer);
+        }
+        let files = listed(ambiguous, self.checkout.top());
+        say(&format!(
+            "Searching again, with these as a part of the engine: {files}"
+        ));
+        self.pinned.release_ambiguous();
+        let search = self.history.search(good)?;
+        if !matches!(
+            self.judge(good, self.runs_per_commit(&search))?,
+            Finding::Passes
+        ) {
+            return Ok(answer);
+        }
+        let other = self.search(search)?;
+        if other.commits() == answer.commits() {
+            return Ok(answer);
+        }
+        say(
+            "The answer depends on these files. Name a harness in `inputs` of suite.toml, or the engine with --shell.",
+        );
+        let mut commits = self.history.commits_after(good)?;
+        commits
+            .retain(|commit| answer.commits().contains(commit) || other.commits().contains(commit));
+        Ok(Answer::Range {
+            commits,
+            has_other_failure: false,
+        })
     }
 
     fn search(&mut self, mut search: Search) -> Result<Answer, BisectError> {

@@ -109,7 +109,10 @@ impl Build {
         std::thread::scope(|scope| {
             let (process, switch) = (&process, &switch);
             let thread = std::thread::Builder::new().name("build".into());
-            thread.spawn_scoped(scope, move || sender.send(process.output(switch)))?;
+            thread.spawn_scoped(scope, move || {
+                // After a signal, nobody waits for the output.
+                let _ = sender.send(process.output(switch));
+            })?;
             loop {
                 let received = receiver.recv_timeout(POLL_INTERVAL);
                 if let Some(reason) = signal() {
@@ -141,6 +144,6 @@ fn modified(path: &Path) -> Option<SystemTime> {
     let found = path
         .symlink_metadata()
         .ok()
-        .filter(|found| found.is_file())?;
+        .filter(std::fs::Metadata::is_file)?;
     found.modified().ok()
 }

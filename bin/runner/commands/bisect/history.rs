@@ -1,5 +1,8 @@
 //! Reads the commits between the good one and the starting commit.
 
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
 use super::error::BisectError;
 use super::git::Repository;
 use super::search::Search;
@@ -52,6 +55,44 @@ impl History {
             "--",
         ];
         Ok(Search::new(&self.repository.text(command)?, good))
+    }
+
+    /// Returns the commits after a good one, oldest first.
+    pub fn commits_after(&self, good: &str) -> Result<Vec<String>, BisectError> {
+        let range = format!("{good}..{}", self.start);
+        let listing =
+            self.repository
+                .text(["rev-list", "--topo-order", "--reverse", &range, "--"])?;
+        Ok(listing.lines().map(String::from).collect())
+    }
+
+    /// Whether a commit after a good one changes any of these files, or a submodule that has one. Paths are absolute.
+    pub fn changes_any(&self, good: &str, files: &BTreeSet<PathBuf>) -> Result<bool, BisectError> {
+        let range = format!("{good}..{}", self.start);
+        let options = [
+            "--format=",
+            "--name-only",
+            "-z",
+            "-m",
+            "--no-renames",
+            "--ignore-submodules=none",
+        ];
+        let command = ["log", "--no-show-signature"]
+            .into_iter()
+            .chain(options)
+            .chain([range.as_str(), "--"]);
+        for name in self
+            .repository
+            .text(command)?
+            .split('\0')
+            .filter(|name| !name.is_empty())
+        {
+            let changed = self.repository.top.join(name);
+            if files.iter().any(|file| file.starts_with(&changed)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Returns the short id and the subject of a commit.

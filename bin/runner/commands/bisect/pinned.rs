@@ -8,9 +8,10 @@ use std::ffi::OsStr;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::path::{Path, PathBuf};
 
-use flotilla_messages::case::{named_files, normalize};
-use flotilla_messages::{Arg, TestCase};
+use flotilla_messages::TestCase;
+use flotilla_messages::case::normalize;
 use flotilla_os::PathExt;
+use flotilla_run::tree::mentions;
 use flotilla_suites::TestSources;
 
 /// The names of the parts of V8's and Node's own runners that lie among the tests. They fit only the runner of their commit.
@@ -45,6 +46,8 @@ pub struct Pinned {
     files: BTreeSet<PathBuf>,
     /// What the tests need outside of their directories, and may be either a harness or an engine that is not compiled.
     doubtful: BTreeSet<PathBuf>,
+    /// Those of `doubtful` that are as likely to be either, because nothing declares them a part of the tests.
+    ambiguous: BTreeSet<PathBuf>,
     /// The untracked files that the commands of tests name. Most likely the build makes them.
     built: BTreeSet<PathBuf>,
     /// The engine, which is not pinned wherever it is.
@@ -85,13 +88,13 @@ impl Pinned {
         for file in &tests.settings {
             pinned.files.extend(with_target(file));
         }
-        for case in &tests.cases {
-            pinned.add_case(case, tests, top, tracked);
-        }
         for input in &tests.sources.inputs {
             if !tests.root.starts_with(normalize(input)) {
                 pinned.add_doubtful(input);
             }
+        }
+        for case in &tests.cases {
+            pinned.add_case(case, tests, top, tracked);
         }
         pinned
     }
@@ -116,31 +119,52 @@ impl Pinned {
             self.files.extend(with_target(expected.as_ref()));
         }
 
-        // Any word of a command may name a file, as in `sh tools/harness.sh`.
-        let mut named: Vec<PathBuf> = Vec::new();
-        named.extend(named_files(case).map(PathBuf::from));
-        named.extend(case.relative_argv().into_iter().map(PathBuf::from));
-        if let Some(setup) = &case.setup {
-            named.extend(setup.args.iter().map(Arg::relative).map(PathBuf::from));
-        }
         let mut scripts = Vec::new();
         let mut has_engine = tests.shell.is_some();
-        for path in named {
-            let path = normalize(&tests.root.join(path));
+        for path in mentions::in_command(case, &tests.root) {
             if tracked.contains(&path) {
                 scripts.push(path);
-            } else if path.starts_with(top) && path.is_file() && !self.covers(&path) {
-                has_engine = true;
+            } else if path.is_file() && !self.covers(&path) {
+                has_engine |= path.starts_with(top);
                 self.built.insert(path);
             }
         }
         scripts.retain(|script| !self.is_following(script.extension()));
+        // A script that starts a product of the build is a wrapper around the engine.
+        let mut started = scripts
+            .iter()
+            .flat_map(|script| mentions::in_script(script, &tests.root));
+        has_engine |=
+            started.any(|path| path.starts_with(top) && path.is_file() && !tracked.contains(&path));
         for script in scripts {
-            if has_engine || self.is_in_directory(&script) {
+            if self.is_in_directory(&script) {
                 self.files.extend(with_target(&script));
-            } else {
+            } else if has_engine {
                 self.add_doubtful(&script);
+            } else {
+                self.add_ambiguous(&script);
             }
+        }
+
+        let Some(source) = case.source_file() else {
+            return;
+        };
+        let mut loaded = mentions::in_script(&tests.root.join(source), &tests.root);
+        loaded.retain(|path| tracked.contains(path));
+        for path in loaded {
+            if self.is_in_directory(&path) {
+                self.files.extend(with_target(&path));
+            } else if !self.is_following(path.extension()) {
+                // A test may load its harness in this way, or the library that it tests.
+                self.add_ambiguous(&path);
+            }
+        }
+    }
+
+    fn add_ambiguous(&mut self, path: &Path) {
+        if !self.covers(path) {
+            self.add_doubtful(path);
+            self.ambiguous.extend(with_target(path));
         }
     }
 
@@ -157,7 +181,12 @@ impl Pinned {
         &self.doubtful
     }
 
-    /// Returns the untracked files in the repository that the commands of tests name, such as the engine.
+    /// Returns those of the [doubtful](Self::doubtful) files on which an answer must not depend.
+    pub fn ambiguous(&self) -> &BTreeSet<PathBuf> {
+        &self.ambiguous
+    }
+
+    /// Returns the untracked files that the commands of tests name, such as the engine.
     pub fn built(&self) -> &BTreeSet<PathBuf> {
         &self.built
     }
@@ -165,6 +194,12 @@ impl Pinned {
     /// Lets the [doubtful](Self::doubtful) files follow each commit.
     pub fn release_doubtful(&mut self) {
         self.doubtful.clear();
+        self.ambiguous.clear();
+    }
+
+    /// Lets the [ambiguous](Self::ambiguous) files follow each commit.
+    pub fn release_ambiguous(&mut self) {
+        self.doubtful = &self.doubtful - &std::mem::take(&mut self.ambiguous);
     }
 
     /// Returns the status files of V8 and Node.js in the pinned directories.

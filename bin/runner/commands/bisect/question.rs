@@ -87,11 +87,14 @@ pub struct Symptom {
     pub failure: Failure,
     /// The number of runs that have failed in this way.
     pub count: u32,
+    /// Whether all of them have also printed the same besides. If so, a failure that prints something else is another one.
+    is_steady: bool,
 }
 
 impl Symptom {
     fn add(&mut self, failure: &Failure) {
         self.count += 1;
+        self.is_steady &= !self.failure.has_other_hints(failure);
         // Only some crashes of a run get a stack. Without one, any crash by the same signal would make a commit bad.
         if self.failure.lacks_frames() {
             self.failure = failure.clone();
@@ -133,6 +136,7 @@ impl Question {
                         test: test.clone(),
                         failure: Failure::clone(failure),
                         count: 1,
+                        is_steady: true,
                     }),
                 }
             }
@@ -146,6 +150,16 @@ impl Question {
                 && (self.takes_any_failure
                     || symptom.failure.compare(failure) != Likeness::Different)
         })
+    }
+
+    /// Whether a failure at another commit is one of those at the start. An earlier failed check, or other last lines
+    /// beside a printed error, may be another bug, unless they differed from run to run at the start too.
+    fn is_known(&self, test: &str, failure: &Failure) -> bool {
+        let Some(index) = self.position(test, failure) else {
+            return false;
+        };
+        let symptom = &self.symptoms[index];
+        self.takes_any_failure || !(symptom.is_steady && symptom.failure.has_other_hints(failure))
     }
 
     /// Returns the ways in which the tests fail.
@@ -211,7 +225,7 @@ impl Question {
             for sample in samples.get(&test).into_iter().flatten() {
                 match sample {
                     Sample::Passed => passes += 1,
-                    Sample::Failed(failure) if self.position(&test, failure).is_some() => {
+                    Sample::Failed(failure) if self.is_known(&test, failure) => {
                         return Finding::SameFailure(test);
                     }
                     Sample::Failed(failure) => {

@@ -1,13 +1,11 @@
 //! Runs the tests at the commit that is checked out, always by the request of the start.
 
-use std::collections::HashSet;
 use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use flotilla_judge::{Masks, identify};
-use flotilla_messages::{Outcome, Output, StopReason, TestReport};
-use flotilla_report::diff::{Results, Seen};
+use flotilla_messages::{EventKind, Outcome, Output, StopReason, TestReport};
 use flotilla_report::record::{RecordStore, RunRef};
 use flotilla_run::history;
 use flotilla_run::request::{BUILTIN, Order, Outputs, Policy, Selection};
@@ -236,19 +234,20 @@ impl<'a> Tester<'a> {
 /// Returns the commit of a recorded run, if some of these tests have passed in it and none has failed unexpectedly. Known
 /// failures are among the tests if the user has named a whole suite.
 fn commit_if_passed(store: &RecordStore, run: u64, tests: &[String]) -> Option<String> {
-    let mut reader = store.open(&RunRef::Number(run)).ok()?;
+    let reader = store.open(&RunRef::Number(run)).ok()?;
     let commit = reader.info().commit.clone()?;
-    let results = Results::from_run(&mut reader).ok()?;
-    let wanted: HashSet<&String> = tests.iter().collect();
     let mut has_pass = false;
-    for test in results
-        .ran()
-        .filter(|test| wanted.contains(&test.to_string()))
-    {
-        match results.seen(test) {
-            Seen::Verdict(verdict) if verdict.outcome == Outcome::Pass => has_pass = true,
-            Seen::Verdict(verdict) if !verdict.as_expected => return None,
-            _ => {}
+    for event in reader {
+        let EventKind::Finished(report) = event.ok()?.kind else {
+            continue;
+        };
+        if !tests.contains(&report.name.to_string()) {
+            continue;
+        }
+        if report.outcome == Outcome::Pass {
+            has_pass = true;
+        } else if !report.as_expected {
+            return None;
         }
     }
     has_pass.then_some(commit)

@@ -6,6 +6,10 @@
 //! - A change of one that the last run has used starts a round.
 //! - A change of any other file in the suites may be a new test, or only the scratch file of an editor. So the tests are
 //!   selected anew, and a round starts only if there are more of them.
+//!
+//! The runner knows what it writes itself, but not what tests write. So a change during a round is taken for an edit, and
+//! starts the next, unless the file has the same bytes as before or the round has created it. If that happens in several
+//! rounds in a row, the tests seem to be the cause, and the user is told that no further round starts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -18,7 +22,7 @@ use flotilla_os::files::FileStamp;
 use flotilla_run::plan::RunFiles;
 use flotilla_run::{Intent, Plan, Request, RunContext, RunError, RunRecord, Stop};
 use flotilla_suites::SETTINGS_FILE;
-use walkdir::WalkDir;
+use walkdir::{DirEntry, WalkDir};
 
 /// The shortest time between two looks at the files.
 const MIN_INTERVAL: Duration = Duration::from_millis(200);
@@ -28,6 +32,11 @@ const IDLE_FACTOR: u32 = 10;
 const QUIET_TIME: Duration = Duration::from_millis(500);
 /// The depth below the test root at which a new suite has its `suite.toml`.
 const SUITE_DEPTH: usize = 2;
+
+/// The number of rounds in a row that a change during the round before may start.
+const MAX_FOLLOWING_ROUNDS: u32 = 2;
+/// The size in bytes up to which the content of a file is compared.
+const MAX_COMPARED_BYTES: u64 = 1 << 20;
 
 /// The state of files; `None` for one that does not exist.
 type Stamps = BTreeMap<PathBuf, Option<FileStamp>>;
@@ -39,8 +48,12 @@ pub struct WatchedFiles {
     files: RunFiles,
     /// The files that were used, as they were before the round read them.
     stamps: Stamps,
-    /// The files named by commands that changed while the last round ran.
-    changed_in_round: BTreeSet<PathBuf>,
+    /// The digests of their contents, if they are small.
+    contents: BTreeMap<PathBuf, u64>,
+    /// The files that commands name, and that a round has created.
+    outputs: BTreeSet<PathBuf>,
+    /// The number of rounds in a row that a change during the round before has started.
+    following_rounds: u32,
     /// Why the last round selected nothing, if an error was the reason.
     error: Option<String>,
 }
@@ -69,37 +82,76 @@ impl WatchedFiles {
     /// Notes the files of the tests before these run.
     pub fn note_plan(&mut self, plan: &Plan) {
         self.files = plan.files(&self.request);
+        for named in std::mem::take(&mut self.files.named) {
+            if named.is_dir() {
+                self.files.named.extend(files_below(&named, usize::MAX));
+            } else {
+                self.files.named.insert(named);
+            }
+        }
         let mut earlier = std::mem::take(&mut self.stamps);
+        self.contents.clear();
         for path in self.files.inputs.iter().chain(&self.files.named) {
-            let state = earlier.remove(path).unwrap_or_else(|| stamp(path));
+            let now = stamp(path);
+            let state = earlier.remove(path).unwrap_or(now);
             self.stamps.insert(path.clone(), state);
+            // A file that has changed since the round began may have been read in its old state.
+            if state == now && !self.files.engines.contains(path) {
+                self.contents
+                    .extend(content(path).map(|digest| (path.clone(), digest)));
+            }
         }
     }
 
     /// Accepts the changes that the round has made itself.
-    ///
-    /// The runner knows what it has written, but not what tests have. A file that a command names counts as theirs if it
-    /// appeared during the round, or changed during two rounds in a row. So an edit during a round is not lost, and a test
-    /// that writes to its argument does not run for ever.
     pub fn end_round(&mut self, record: &RunRecord) {
         self.error = record.error.as_ref().map(ToString::to_string);
-        let changed_before = std::mem::take(&mut self.changed_in_round);
+        let mut edited = Stamps::new();
         for (path, state) in &mut self.stamps {
             let now = stamp(path);
-            if now == *state {
+            if now == *state || self.files.engines.contains(path) {
                 continue;
             }
-            let mut is_own = path
+            if state.is_none() && self.files.named.contains(path) {
+                self.outputs.insert(path.clone());
+            }
+            let is_written = path
                 .real_path()
                 .is_ok_and(|real| record.written.contains(&real));
-            if self.files.named.contains(path) {
-                is_own |= state.is_none() || changed_before.contains(path);
-                self.changed_in_round.insert(path.clone());
-            }
-            if is_own {
+            let is_same = self
+                .contents
+                .get(path)
+                .is_some_and(|before| Some(*before) == content(path));
+            if is_written || is_same || self.outputs.contains(path) {
                 *state = now;
+            } else {
+                edited.insert(path.clone(), now);
             }
         }
+        let has_new_engine = record.end.summary.stopped == Some(StopReason::EngineChanged);
+        if let Some(path) = edited.keys().next()
+            && !has_new_engine
+            && self.is_looping(&format!("{} has changed", self.shown(path)))
+        {
+            self.stamps.extend(edited);
+        }
+    }
+
+    /// Counts a change during a round. Returns true, and says so, if it must not start another one.
+    fn is_looping(&mut self, change: &str) -> bool {
+        self.following_rounds += 1;
+        let is_looping = self.following_rounds > MAX_FOLLOWING_ROUNDS;
+        if is_looping {
+            notice!(
+                "runner: warning: {change} during this run too, so the tests may be the cause; that starts no further run"
+            );
+        }
+        is_looping
+    }
+
+    fn shown(&self, file: &Path) -> String {
+        let relative = file.strip_prefix(&self.request.subject.root);
+        relative.unwrap_or(file).display().to_string()
     }
 
     /// Waits until a round is due and no file is being written any more. Returns a sentence that says what has changed.
@@ -110,6 +162,11 @@ impl WatchedFiles {
         let mut seen = self.stamps.clone();
         let mut last_change = Instant::now();
         let mut suites = SuitePoll::new();
+        let at_end: Stamps = self
+            .stamps
+            .keys()
+            .map(|path| (path.clone(), stamp(path)))
+            .collect();
         loop {
             if let Some(reason) = context.signal() {
                 return Err(reason);
@@ -126,18 +183,23 @@ impl WatchedFiles {
             let pause = MIN_INTERVAL.max(looked.elapsed() * IDLE_FACTOR);
 
             if is_quiet && let Some(file) = self.first_change(&seen) {
-                let shown = file
-                    .strip_prefix(&self.request.subject.root)
-                    .unwrap_or(file);
-                let change = format!("{} has changed.", shown.display());
+                let change = format!("{} has changed.", self.shown(file));
+                if seen != at_end {
+                    self.following_rounds = 0;
+                }
                 self.stamps = seen;
                 return Ok(change);
             }
-            if seen == self.stamps
-                && suites.has_settled_change(&self.files)
-                && self.selects_more(context)?
-            {
-                return Ok("The selected tests have changed.".into());
+            if seen == self.stamps && suites.has_settled_change(&self.files) {
+                let is_later = suites.changes > 1;
+                if self.selects_more(context)?
+                    && (is_later || !self.is_looping("the selection has changed"))
+                {
+                    if is_later {
+                        self.following_rounds = 0;
+                    }
+                    return Ok("The selected tests have changed.".into());
+                }
             }
             std::thread::sleep(pause);
         }
@@ -180,6 +242,8 @@ struct SuitePoll {
     digest: Option<u64>,
     /// Whether they may have changed since the tests were last selected.
     has_change: bool,
+    /// The number of looks that have found a change. The first one stands for what happened during the round.
+    changes: u32,
     next_look: Instant,
 }
 
@@ -189,6 +253,7 @@ impl SuitePoll {
         Self {
             digest: None,
             has_change: true,
+            changes: 0,
             next_look: Instant::now(),
         }
     }
@@ -206,6 +271,7 @@ impl SuitePoll {
         self.next_look = Instant::now() + QUIET_TIME.max(looked.elapsed() * IDLE_FACTOR);
         if self.digest.replace(digest) != Some(digest) {
             self.has_change = true;
+            self.changes += 1;
             return false;
         }
         std::mem::take(&mut self.has_change)
@@ -214,24 +280,38 @@ impl SuitePoll {
 
 /// Returns a digest of the names and states of the files below a directory, whatever their order.
 fn digest_of(dir: &Path, depth: usize) -> u64 {
+    let mut sum = 0_u64;
+    for file in files_below(dir, depth) {
+        sum = sum.wrapping_add(hash(&(stamp(&file), file)));
+    }
+    sum
+}
+
+fn files_below(dir: &Path, depth: usize) -> impl Iterator<Item = PathBuf> + use<> {
     let walk = WalkDir::new(dir)
         .min_depth(1)
         .max_depth(depth)
         .follow_links(true)
         .into_iter();
-    // Hidden directories, such as that of git or of the history, have no tests.
+    // Hidden files are those of editors, of git and of the history.
     let entries =
         walk.filter_entry(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"."));
-    let mut sum = 0_u64;
-    for entry in entries
+    entries
         .flatten()
         .filter(|entry| !entry.file_type().is_dir())
-    {
-        let mut hasher = DefaultHasher::new();
-        (entry.path(), stamp(entry.path())).hash(&mut hasher);
-        sum = sum.wrapping_add(hasher.finish());
-    }
-    sum
+        .map(DirEntry::into_path)
+}
+
+/// Returns a digest of the content of a small file.
+fn content(path: &Path) -> Option<u64> {
+    stamp(path).filter(|state| state.size <= MAX_COMPARED_BYTES)?;
+    Some(hash(&flotilla_os::read(path).ok()?))
+}
+
+fn hash(value: &impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
 }
 
 fn stamp(path: &Path) -> Option<FileStamp> {

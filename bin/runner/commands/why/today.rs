@@ -156,7 +156,7 @@ pub fn deciding_options(run: &RunReader) -> BTreeSet<String> {
     let mut options = BTreeSet::new();
     for (name, value) in recorded_options(run) {
         if !CHOOSING.contains(&name.as_str()) {
-            options.insert(command_line(&words_of(&name, &value)));
+            options.insert(command_line(words_of(&name, &value)));
         }
     }
     options

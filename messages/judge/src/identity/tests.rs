@@ -96,6 +96,7 @@ fn values_and_the_lines_of_the_test_are_not_masked() {
         "expected 0x1, got {0x100000000|0x200000000}",
         "bits: {0x3ff0000000000000|0x4000000000000000}",
         "expected '1s', got '{2s|3s}'",
+        "Expected: 1s\nReceived: {3s|7s}",
         "cannot reach example.org:{80|81}",
         "Error: no\n    at /r/test/a.js:{3|4}:1",
         "Error: no\n    at check (/r/test/a.js:1:9)\n    at /r/test/a.js:{3|4}:1",

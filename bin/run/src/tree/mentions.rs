@@ -1,0 +1,54 @@
+//! Guesses which files a test needs besides those that it declares. The paths that come of it need not exist.
+
+use std::collections::BTreeSet;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+use flotilla_messages::case::{named_files, normalize};
+use flotilla_messages::{Arg, TestCase};
+
+/// The number of bytes at the start of a script that are searched.
+const MAX_SCRIPT_BYTES: u64 = 64 << 10;
+
+/// Returns the absolute paths that the command of a test may name, also in its variables and its setup command. Any word
+/// may be one, as in `sh tools/harness.sh`, and so may the value in `--harness=tools/a.js`.
+pub fn in_command(case: &TestCase, root: &Path) -> BTreeSet<PathBuf> {
+    let mut words: Vec<String> = named_files(case).cloned().collect();
+    words.extend(case.relative_argv());
+    words.extend(case.env.values().cloned());
+    if let Some(setup) = &case.setup {
+        words.extend(setup.args.iter().map(Arg::relative));
+    }
+    let mut paths = BTreeSet::new();
+    for word in &words {
+        paths.insert(normalize(&root.join(word)));
+        if let Some((_option, value)) = word.split_once('=') {
+            paths.insert(normalize(&root.join(value)));
+        }
+    }
+    paths
+}
+
+/// Returns the absolute paths that the text of a script may name: each word with a slash, from the root and from the
+/// script's directory.
+pub fn in_script(script: &Path, root: &Path) -> BTreeSet<PathBuf> {
+    let mut bytes = Vec::new();
+    let read = flotilla_os::open(script)
+        .and_then(|file| file.take(MAX_SCRIPT_BYTES).read_to_end(&mut bytes));
+    if let Err(error) = read {
+        log::debug!("cannot search {}: {error}", script.display());
+    }
+    let text = String::from_utf8_lossy(&bytes);
+    let mut paths = BTreeSet::new();
+    for word in text.split(|letter: char| !letter.is_alphanumeric() && !"_-+./".contains(letter)) {
+        // In `$(dirname $0)/helper.sh`, the word begins with its slash.
+        let relative = word.trim_start_matches('/');
+        if !word.contains('/') || !relative.contains(char::is_alphabetic) {
+            continue;
+        }
+        for dir in [root, script.parent().unwrap_or(root)] {
+            paths.insert(normalize(&dir.join(relative)));
+        }
+    }
+    paths
+}
