@@ -25,7 +25,7 @@ const GOOGLE_TEST_VARIABLES: [&str; 12] = [
 /// The start of the variables that are settings of the runner. They may hold tokens.
 const SETTINGS_PREFIX: &str = "FLOTILLA_RUNNER__";
 
-/// The environment of every test, and of commands that list tests: this process's, without [`GOOGLE_TEST_VARIABLES`], as the
+/// The environment of every test, and of commands that list tests: this process's, without the variables of GoogleTest, as the
 /// runner itself chooses the tests, and without `FLOTILLA_RUNNER__*`. Unless it is kept, LANG is English (V8 9.2
 /// `base_runner.py`).
 pub fn for_tests(request: &Request, keeps_lang: bool) -> Vec<(OsString, OsString)> {

@@ -42,6 +42,7 @@ pub fn main(args: &Args, first: &Request, tell: &dyn Fn(String)) -> ExitCode {
             Err(Refusal { error, mut request }) => {
                 // The settings that named the reports may be unreadable, but those reports must not stay green.
                 request.outputs = files.last_request().outputs.clone();
+                request.outputs.opens_html = false;
                 refuse(&request, &context, &error, error.exit_code())
             }
         };
