@@ -101,6 +101,22 @@ fn tests_are_put_in_place_after_a_build_that_overwrites_or_deletes_them() {
 }
 
 #[test]
+fn a_test_that_the_build_copies_is_that_of_the_starting_commit() {
+    let suites = [
+        "suite test/s 'out/engine out/s/{name}.sh'",
+        "suite test/s 'out/engine {file}' \"dir = '../../out/s'\"",
+    ];
+    for suite in suites {
+        Project::new(&format!(
+            "{suite}; echo 'mkdir -p out/s; cp test/s/sum.sh out/s/' >>build.sh
+             put test/s/sum.sh true; commit good; engine SUM=5; commit bug c3
+             sum_test test/s/sum.sh; commit assertion c5"
+        ))
+        .finds_the_bug();
+    }
+}
+
+#[test]
 fn an_untracked_test_outlasts_old_builds_and_an_old_test_of_its_name() {
     Project::new(
         "cp build.sh plain.sh; put test/s/sum.sh true; commit good

@@ -102,6 +102,9 @@ impl Bisection<'_> {
         }
         self.pinned = Pinned::new(&files?, &top, &self.checkout.tracked_files()?);
         self.checkout.remember_untracked(&self.pinned.paths())?;
+        for copy in self.pinned.copies() {
+            self.checkout.remember_copy(copy);
+        }
         self.checkout.pin(&self.pinned)?;
         if !self.pinned.doubtful().is_empty() {
             let files = listed(self.pinned.doubtful(), &top);

@@ -50,6 +50,8 @@ pub struct Pinned {
     ambiguous: BTreeSet<PathBuf>,
     /// The untracked files that the commands of tests name. Most likely the build makes them.
     built: BTreeSet<PathBuf>,
+    /// The untracked copies of tests and harnesses that the tests run instead of the tracked originals.
+    copies: BTreeSet<PathBuf>,
     /// The engine, which is not pinned wherever it is.
     shell: Option<PathBuf>,
     /// The extensions of the files that are not pinned in directories.
@@ -96,7 +98,27 @@ impl Pinned {
         for case in &tests.cases {
             pinned.add_case(case, tests, top, tracked);
         }
+        pinned.add_copies(tracked);
         pinned
+    }
+
+    /// Finds the files that the build has copied from the tests. Each commit's build would copy its own version of them.
+    fn add_copies(&mut self, tracked: &HashSet<PathBuf>) {
+        for path in self.built.union(&self.files) {
+            if tracked.contains(path) || self.shell.as_ref() == Some(path) {
+                continue;
+            }
+            // A file that a command only names may be a copy of the engine, so its original must belong to the tests.
+            let is_test = self.files.contains(path);
+            let belongs_to_tests = |original: &Path| {
+                is_test || (self.covers(original) && !contains(&self.doubtful, original))
+            };
+            let mut originals = tracked.iter().filter(|original| is_copy(path, original));
+            if originals.any(|original| belongs_to_tests(original)) {
+                self.copies.insert(path.clone());
+            }
+        }
+        self.built = &self.built - &self.copies;
     }
 
     fn add_case(
@@ -191,6 +213,11 @@ impl Pinned {
         &self.built
     }
 
+    /// Returns the untracked copies of tests and harnesses, which must stay as the build of the starting commit made them.
+    pub fn copies(&self) -> &BTreeSet<PathBuf> {
+        &self.copies
+    }
+
     /// Lets the [doubtful](Self::doubtful) files follow each commit.
     pub fn release_doubtful(&mut self) {
         self.doubtful.clear();
@@ -259,6 +286,19 @@ impl Pinned {
 /// Whether a path is one of these, or lies below one.
 fn contains(paths: &BTreeSet<PathBuf>, path: &Path) -> bool {
     path.ancestors().any(|above| paths.contains(above))
+}
+
+/// Whether a path is another file with the name and the content of `original`.
+fn is_copy(path: &Path, original: &Path) -> bool {
+    if path.file_name() != original.file_name()
+        || path.real_path().ok() == original.real_path().ok()
+    {
+        return false;
+    }
+    match (flotilla_os::read(path), flotilla_os::read(original)) {
+        (Ok(copied), Ok(original)) => copied == original,
+        _ => false,
+    }
 }
 
 /// Returns a path, and where it leads if it has links.

@@ -21,8 +21,13 @@ pub struct FileCopy {
 impl FileCopy {
     /// Copies a file. Returns `None` if it is too large, no regular file, or cannot be read.
     pub fn take(path: &Path) -> Option<Self> {
+        Self::take_up_to(path, MAX_SIZE)
+    }
+
+    /// Copies a file as [`Self::take`] does, with another limit in bytes.
+    pub fn take_up_to(path: &Path, max_size: u64) -> Option<Self> {
         let found = path.symlink_metadata().ok()?;
-        if !found.is_file() || found.len() > MAX_SIZE {
+        if !found.is_file() || found.len() > max_size {
             return None;
         }
         Some(Self {
@@ -38,7 +43,7 @@ impl FileCopy {
 
     /// Whether the file at this path is the same as the copy.
     pub fn matches(&self, path: &Path) -> bool {
-        Self::take(path).as_ref() == Some(self)
+        Self::take_up_to(path, self.bytes.len() as u64).as_ref() == Some(self)
     }
 
     /// Writes the copy to a path.

@@ -160,6 +160,13 @@ impl Checkout {
         Ok(())
     }
 
+    /// Remembers a file that the build has copied from the tests, so that it is put in place after each build like they are.
+    pub fn remember_copy(&mut self, path: &Path) {
+        if let Some(copy) = FileCopy::take_up_to(path, u64::MAX) {
+            self.untracked.push((path.to_owned(), copy));
+        }
+    }
+
     /// Checks out a commit with its submodules, and returns those that it cannot have.
     pub fn switch(&mut self, commit: &str) -> Result<Vec<MissingSubmodule>, BisectError> {
         self.save_changes()?;
