@@ -121,7 +121,7 @@ impl Given<'_> {
         let mut subcommands = tests.clone();
         subcommands.retain(|test| SUBCOMMANDS.contains(&test.as_str()));
         // --quickcheck is that of V8 9.2 standard_runner.py.
-        let quick = Some(Filter::Skip).filter(|_| args.quickcheck);
+        let quick = args.quickcheck.then_some(Filter::Skip);
         Selection {
             // A list of tests is strict, and so is a subcommand in the wrong place.
             may_be_part: args.test_list.is_none()
@@ -242,7 +242,11 @@ impl Given<'_> {
             isolates: settings.isolates,
             gc_stress: settings.gc_stress,
             random_gc_stress: settings.random_gc_stress,
-            warm: warm.filter(|_| self.needs_cold_verdicts().is_none()),
+            warm: if self.needs_cold_verdicts().is_some() {
+                None
+            } else {
+                warm
+            },
             node_args: settings.node_args.clone(),
             special_command: settings.special_command.clone(),
             worker: settings.worker,

@@ -25,7 +25,7 @@ pub struct MachineSurvey {
 /// What is known of one executor.
 #[derive(Debug)]
 pub struct ExecutorRow {
-    /// Its name in a run.
+    /// The name of the executor in a run.
     pub name: String,
     /// How it is reached, such as `ssh`.
     pub by: &'static str,

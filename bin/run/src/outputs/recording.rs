@@ -264,7 +264,8 @@ impl Recording {
             page.show();
         }
         let is_kept = self.spare_dir().is_none();
-        (self.number.filter(|_| is_kept), self.why_unrecorded)
+        let number = if is_kept { self.number } else { None };
+        (number, self.why_unrecorded)
     }
 }
 

@@ -30,7 +30,7 @@ pub enum PlanError {
     /// The tree cannot be opened.
     #[error("{0}")]
     Open(#[from] OpenError),
-    /// It cannot be opened for this one of several builds.
+    /// The tree cannot be opened for this one of several builds.
     #[error("cannot test {0}: {1}")]
     Product(String, #[source] Box<OpenError>),
     /// The builds have too many tests together.

@@ -233,7 +233,7 @@ impl Plan {
             let selection = &request.selection;
             let is_whole =
                 self.selectors.is_empty() && selection.shard.is_none() && !selection.is_narrowed();
-            let whole = Some(&*self.products).filter(|_| is_whole);
+            let whole = is_whole.then_some(&*self.products);
             let is_told = request.outputs.console.is_some();
             cases =
                 rerun::only_last(cases, last, whole, is_told).ok_or(OpenError::NothingFailed)?;

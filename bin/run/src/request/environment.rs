@@ -67,7 +67,7 @@ pub enum ProgramError {
     /// The system does not tell where it is.
     #[error("cannot find the path of this program: {0}")]
     Unknown(#[source] Arc<io::Error>),
-    /// Its file is another one by now, or gone.
+    /// The file of the program is another one by now, or gone.
     #[error("{} was replaced or deleted while it ran; start it again", .0.display())]
     Changed(PathBuf),
 }

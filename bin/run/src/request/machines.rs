@@ -44,7 +44,7 @@ pub struct Machines {
 /// Whether a run uses other machines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum NetworkUse {
-    /// It uses those that it finds.
+    /// The run uses the peers that it finds.
     #[default]
     IfPossible,
     /// The user counts on peers, and is told why if there are none.

@@ -39,7 +39,7 @@ pub(super) enum Value {
 
 impl OptionList {
     pub(super) fn switch(&mut self, name: &'static str, is_on: bool) {
-        self.single(name, Some(Value::On).filter(|_| is_on));
+        self.single(name, is_on.then_some(Value::On));
     }
 
     pub(super) fn number(

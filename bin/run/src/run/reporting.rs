@@ -164,7 +164,11 @@ impl<'a> Reporting<'a> {
         reporters.add_reports();
         reporters.add_logs(products.follows(Conventions::WRITES_LOGS));
 
-        let history = plan.for_run.history.as_ref().filter(|_| outputs.record);
+        let history = if outputs.record {
+            plan.for_run.history.as_ref()
+        } else {
+            None
+        };
         let store = history.map(History::store);
         let recording = Recording::new(
             request,

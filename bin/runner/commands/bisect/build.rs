@@ -21,8 +21,8 @@ const SHOWN_LINES: usize = 10;
 
 /// The build command.
 ///
-/// Its processes belong to a run of their own. So a run of tests does not take a server that the build has started, such as
-/// a compiler cache, for a leftover of a test.
+/// The processes of a build belong to a run of their own. So a run of tests does not take a server that the build has
+/// started, such as a compiler cache, for a leftover of a test.
 pub struct Build {
     argv: Vec<OsString>,
     timeout: Duration,

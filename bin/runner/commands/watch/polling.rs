@@ -317,5 +317,8 @@ fn hash(value: &impl Hash) -> u64 {
 fn stamp(path: &Path) -> Option<FileStamp> {
     let found = path.metadata().ok()?;
     // A directory changes with every file that a test creates in it.
-    Some(FileStamp::from(&found)).filter(|_| !found.is_dir())
+    if found.is_dir() {
+        return None;
+    }
+    Some(FileStamp::from(&found))
 }

@@ -15,16 +15,16 @@ use super::stand_in::{Declared, is_stand_in};
 /// A submodule that cannot be given the commit that its parent names.
 #[derive(Debug)]
 pub struct MissingSubmodule {
-    /// Its absolute path.
+    /// The absolute path of the submodule.
     pub path: PathBuf,
-    /// Its path as the user knows it.
+    /// The path of the submodule as the user knows it.
     shown: PathBuf,
     cause: Cause,
 }
 
 #[derive(Debug)]
 enum Cause {
-    /// Its repository lacks the commit with this id.
+    /// The repository of the submodule lacks the commit with this id.
     NoCommit(String),
     /// There is no repository of the submodule with this name.
     NoRepository(String),
