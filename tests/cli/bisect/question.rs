@@ -117,6 +117,16 @@ fn a_test_that_the_build_copies_is_that_of_the_starting_commit() {
 }
 
 #[test]
+fn a_test_that_the_build_generates_comes_from_the_source_of_the_starting_commit() {
+    let project = Project::new(
+        "suite test/s 'out/engine out/{name}.all'; echo '(echo :; cat test/s/sum.sh) >out/sum.all' >>build.sh
+         put test/s/sum.sh true; commit good; engine SUM=5; commit bug c3
+         sum_test test/s/sum.sh; commit assertion c5",
+    );
+    says(&project.finds_the_bug(), 0, &["The build makes the tests"]);
+}
+
+#[test]
 fn an_untracked_test_outlasts_old_builds_and_an_old_test_of_its_name() {
     Project::new(
         "cp build.sh plain.sh; put test/s/sum.sh true; commit good
@@ -249,6 +259,9 @@ fn a_file_that_may_be_the_harness_or_the_engine_gives_the_commits_of_both_readin
         // The file is a harness.
         "put test/s/sum.sh '. tools/check'; put tools/check true; commit good; engine SUM=5; commit bug c3
          sum_test tools/check; commit innocent c5",
+        // The file is a harness that only another harness names.
+        "put test/s/sum.sh '. test/common'; put test/common 'cd tools; . ./check'; put tools/check true
+         commit good; engine SUM=5; commit bug c3; sum_test tools/check; commit innocent c5",
         // The file is a part of the engine.
         "suite test/s 'sh src/engine.sh {file}'; put src/lib.sh 'SUM=4; FAST=4'; engine '. src/lib.sh'; commit good
          put src/lib.sh 'SUM=4; FAST=5'; commit innocent c3; engine '. src/lib.sh; SUM=$FAST'; commit bug c5",

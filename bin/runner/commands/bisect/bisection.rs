@@ -12,7 +12,7 @@ use super::history::History;
 use super::pinned::Pinned;
 use super::question::{Finding, Question, Sample};
 use super::search::{Mark, Search, Step};
-use super::tester::Tester;
+use super::tester::{TestRound, Tester};
 
 /// The numbers of runs by which the failure rate is measured, until enough of them have failed.
 const MEASURING_ROUNDS: [u32; 7] = [1, 9, 20, 30, 40, 100, 300];
@@ -22,6 +22,7 @@ const MAX_PASSES: u32 = 100;
 const MAX_WAYS: usize = 20;
 
 /// What a bisection has found.
+#[derive(Clone)]
 pub enum Answer {
     /// The first bad commit.
     Commit(String),
@@ -51,6 +52,8 @@ pub struct Bisection<'a> {
     pub question: Question,
     /// The files that are those of the starting commit at every step.
     pub pinned: Pinned,
+    /// Whether these files are also put in place before each build, which then makes the tests from them.
+    pub pins_before_build: bool,
 }
 
 impl Bisection<'_> {
@@ -65,9 +68,8 @@ impl Bisection<'_> {
         self.measure()?;
 
         if let Some((revision, commit)) = good {
-            let search = self.history.search(&commit)?;
-            return match self.check_good(&commit, &search)? {
-                Finding::Passes => self.search_both_ways(&commit, search),
+            return match self.check_good(&commit)? {
+                Finding::Passes => self.search_each_reading(&commit),
                 finding => Err(BisectError::NotGood {
                     revision: revision.to_owned(),
                     finding: finding.to_string(),
@@ -79,9 +81,8 @@ impl Bisection<'_> {
             let Ok(commit) = self.history.ancestor(&recorded) else {
                 continue;
             };
-            let search = self.history.search(&commit)?;
-            if matches!(self.check_good(&commit, &search)?, Finding::Passes) {
-                return self.search_both_ways(&commit, search);
+            if matches!(self.check_good(&commit)?, Finding::Passes) {
+                return self.search_each_reading(&commit);
             }
         }
         Err(BisectError::NoGoodCommit)
@@ -101,10 +102,7 @@ impl Bisection<'_> {
             files = self.tester.files();
         }
         self.pinned = Pinned::new(&files?, &top, &self.checkout.tracked_files()?);
-        self.checkout.remember_untracked(&self.pinned.paths())?;
-        for copy in self.pinned.copies() {
-            self.checkout.remember_copy(copy);
-        }
+        self.checkout.remember_untracked(&self.pinned)?;
         self.checkout.pin(&self.pinned)?;
         if !self.pinned.doubtful().is_empty() {
             let files = listed(self.pinned.doubtful(), &top);
@@ -118,8 +116,10 @@ impl Bisection<'_> {
     /// Finds out which tests fail at the starting commit, how, and how often.
     fn measure(&mut self) -> Result<(), BisectError> {
         for runs in MEASURING_ROUNDS {
-            let samples = self.tester.run(&self.question.tests(), runs, false)?;
-            let samples = samples.map_err(BisectError::Untestable)?;
+            let samples = match self.tester.run(&self.question.tests(), runs, false)? {
+                TestRound::Ran(samples) => samples,
+                TestRound::Untestable(problem) => return Err(BisectError::Untestable(problem)),
+            };
             if samples.values().flatten().all(Sample::is_void) {
                 let reason = samples.values().flatten().find_map(Sample::void_reason);
                 return Err(BisectError::Untestable(
@@ -157,8 +157,8 @@ impl Bisection<'_> {
     }
 
     /// Judges the commit that should be good. If it is not, the question is narrowed as far as that makes it so.
-    fn check_good(&mut self, commit: &str, search: &Search) -> Result<Finding, BisectError> {
-        let runs = self.runs_per_commit(search);
+    fn check_good(&mut self, commit: &str) -> Result<Finding, BisectError> {
+        let runs = self.runs_per_commit(&self.history.search(commit)?);
         say(&format!(
             "A commit counts as good if the tests pass in {}. Checking the good commit first.",
             counted(runs, "run")
@@ -172,7 +172,7 @@ impl Bisection<'_> {
                 "Checking it again, with these as a part of the engine: {files}"
             ));
             self.question = question.clone();
-            self.pinned.release_doubtful();
+            self.pinned = pinned.without_doubtful();
             finding = self.judge_leaving_out(commit, runs)?;
         }
         if !matches!(finding, Finding::Passes) {
@@ -198,43 +198,137 @@ impl Bisection<'_> {
         Ok(finding)
     }
 
-    /// Searches, and makes sure that the answer does not depend on whether the ambiguous files are tests or the engine. If it
-    /// does, the answer has the commits of both readings.
-    fn search_both_ways(&mut self, good: &str, search: Search) -> Result<Answer, BisectError> {
-        let answer = self.search(search)?;
-        let ambiguous = self.pinned.ambiguous();
-        if ambiguous.is_empty() || !self.history.changes_any(good, ambiguous)? {
+    /// Searches, and makes sure that the answer does not depend on a guess of which files are tests and which are the
+    /// engine. If it does, the answer has the commits of each reading.
+    fn search_each_reading(&mut self, good: &str) -> Result<Answer, BisectError> {
+        let mut answer = self.search(good)?;
+        if self.does_build_make_tests(&answer)? {
+            say(
+                "The build makes the tests. Searching again, with their sources in place before each build.",
+            );
+            answer = match self.search_if_good(good)? {
+                Some(answer) => answer,
+                None => {
+                    return Err(BisectError::NotGood {
+                        revision: self.history.title(good)?,
+                        finding: "today's tests do not pass there".to_owned(),
+                    });
+                }
+            };
+        }
+
+        let mut suspects = answer.commits().to_vec();
+        let declared = self.pinned.clone();
+        let mut latest = answer.clone();
+        while let Some(other) = self.search_without_hidden_harness(good, &latest)? {
+            suspects.extend_from_slice(other.commits());
+            latest = other;
+        }
+        self.pinned = declared;
+        if let Some(other) = self.search_with_ambiguous_engine(good)? {
+            suspects.extend_from_slice(other.commits());
+        }
+        if suspects
+            .iter()
+            .all(|commit| answer.commits().contains(commit))
+        {
             return Ok(answer);
         }
-        let files = listed(ambiguous, self.checkout.top());
-        say(&format!(
-            "Searching again, with these as a part of the engine: {files}"
-        ));
-        self.pinned.release_ambiguous();
-        let search = self.history.search(good)?;
-        if !matches!(
-            self.judge(good, self.runs_per_commit(&search))?,
-            Finding::Passes
-        ) {
-            return Ok(answer);
-        }
-        let other = self.search(search)?;
-        if other.commits() == answer.commits() {
-            return Ok(answer);
-        }
+
         say(
             "The answer depends on these files. Name a harness in `inputs` of suite.toml, or the engine with --shell.",
         );
         let mut commits = self.history.commits_after(good)?;
-        commits
-            .retain(|commit| answer.commits().contains(commit) || other.commits().contains(commit));
+        commits.retain(|commit| suspects.contains(commit));
         Ok(Answer::Range {
             commits,
             has_other_failure: false,
         })
     }
 
-    fn search(&mut self, mut search: Search) -> Result<Answer, BisectError> {
+    /// Whether the commit of an answer only seems bad because it changes a test, from which the build makes the one that
+    /// runs. If so, the tests are put in place before each build from now on.
+    fn does_build_make_tests(&mut self, answer: &Answer) -> Result<bool, BisectError> {
+        let changed = self.history.changed_by(answer.commits())?;
+        if !changed.iter().any(|path| self.pinned.touches(path)) {
+            return Ok(false);
+        }
+        say(
+            "Tests have changed there. Checking the commit before, with today's tests in its build.",
+        );
+        // This is not the rule, because an old build may not work with today's tests.
+        self.pins_before_build = true;
+        self.pins_before_build = self.fails_before(answer)?;
+        Ok(self.pins_before_build)
+    }
+
+    /// Searches again if an answer may be due to a harness that no test names. Such a file is read when the tests run, so
+    /// today's version of it makes the commit before the answer fail without a new build.
+    fn search_without_hidden_harness(
+        &mut self,
+        good: &str,
+        answer: &Answer,
+    ) -> Result<Option<Answer>, BisectError> {
+        let changed = self.history.changed_by(answer.commits())?;
+        let added = self.pinned.add_possible_harnesses(&changed);
+        if added.is_empty() {
+            return Ok(None);
+        }
+        say("Checking on the commit before that no harness is to blame.");
+        if !self.fails_before(answer)? {
+            return Ok(None);
+        }
+        let files = listed(&added, self.checkout.top());
+        say(&format!(
+            "Searching again, with these as a part of the tests: {files}"
+        ));
+        self.search_if_good(good)
+    }
+
+    /// Searches again if the history changes files that were taken for tests, but are as likely to be the engine.
+    fn search_with_ambiguous_engine(&mut self, good: &str) -> Result<Option<Answer>, BisectError> {
+        let ambiguous = self.pinned.ambiguous();
+        if ambiguous.is_empty() {
+            return Ok(None);
+        }
+        let changed = self
+            .history
+            .changed_by(&self.history.commits_after(good)?)?;
+        // A changed path may be that of a submodule which has the file.
+        let is_changed = |file: &PathBuf| file.ancestors().any(|above| changed.contains(above));
+        if !ambiguous.iter().any(is_changed) {
+            return Ok(None);
+        }
+        let files = listed(ambiguous, self.checkout.top());
+        say(&format!(
+            "Searching again, with these as a part of the engine: {files}"
+        ));
+        self.pinned.release_ambiguous();
+        self.search_if_good(good)
+    }
+
+    /// Whether the commit before an answer has the failure too, with the files that are pinned now.
+    fn fails_before(&mut self, answer: &Answer) -> Result<bool, BisectError> {
+        let Some(first) = answer.commits().first() else {
+            return Ok(false);
+        };
+        let parent = self.history.ancestor(&format!("{first}^"))?;
+        let runs = self.runs_per_commit(&self.history.search(&parent)?);
+        let finding = self.judge(&parent, runs)?;
+        Ok(matches!(finding, Finding::SameFailure(_)))
+    }
+
+    /// Searches if the tests still pass at the good commit, with the files that are pinned now.
+    fn search_if_good(&mut self, good: &str) -> Result<Option<Answer>, BisectError> {
+        let runs = self.runs_per_commit(&self.history.search(good)?);
+        match self.judge(good, runs)? {
+            Finding::Passes => self.search(good).map(Some),
+            _ => Ok(None),
+        }
+    }
+
+    fn search(&mut self, good: &str) -> Result<Answer, BisectError> {
+        let mut search = self.history.search(good)?;
         let mut failing_otherwise = Vec::new();
         loop {
             let commit = match search.step() {
@@ -286,6 +380,9 @@ impl Bisection<'_> {
                 return Ok(Some(problem));
             }
         }
+        if self.pins_before_build {
+            self.checkout.pin(&self.pinned.without_doubtful())?;
+        }
         if let Some(problem) = self.build()? {
             return Ok(Some(problem));
         }
@@ -325,15 +422,11 @@ impl Bisection<'_> {
     }
 
     fn test_round(&self, runs: u32, ends_at_failure: bool) -> Result<Finding, BisectError> {
-        Ok(
-            match self
-                .tester
-                .run(&self.question.tests(), runs, ends_at_failure)?
-            {
-                Ok(samples) => self.question.judge(&samples, runs),
-                Err(problem) => Finding::Untestable(problem),
-            },
-        )
+        let tests = self.question.tests();
+        Ok(match self.tester.run(&tests, runs, ends_at_failure)? {
+            TestRound::Ran(samples) => self.question.judge(&samples, runs),
+            TestRound::Untestable(problem) => Finding::Untestable(problem),
+        })
     }
 }
 

@@ -16,6 +16,18 @@ const LOG_ONE: [&str; 5] = [
     "--date=default",
 ];
 
+/// The command that prints only the paths that one commit changes, each followed by NUL, whatever the user's settings are.
+const CHANGED_NAMES: [&str; 8] = [
+    "diff-tree",
+    "-r",
+    "-m",
+    "-z",
+    "--no-commit-id",
+    "--name-only",
+    "--no-renames",
+    "--ignore-submodules=none",
+];
+
 /// The ancestors of the starting commit.
 pub struct History {
     repository: Repository,
@@ -66,33 +78,18 @@ impl History {
         Ok(listing.lines().map(String::from).collect())
     }
 
-    /// Whether a commit after a good one changes any of these files, or a submodule that has one. Paths are absolute.
-    pub fn changes_any(&self, good: &str, files: &BTreeSet<PathBuf>) -> Result<bool, BisectError> {
-        let range = format!("{good}..{}", self.start);
-        let options = [
-            "--format=",
-            "--name-only",
-            "-z",
-            "-m",
-            "--no-renames",
-            "--ignore-submodules=none",
-        ];
-        let command = ["log", "--no-show-signature"]
-            .into_iter()
-            .chain(options)
-            .chain([range.as_str(), "--"]);
-        for name in self
-            .repository
-            .text(command)?
-            .split('\0')
-            .filter(|name| !name.is_empty())
-        {
-            let changed = self.repository.top.join(name);
-            if files.iter().any(|file| file.starts_with(&changed)) {
-                return Ok(true);
+    /// Returns the absolute paths of the files and submodules in which these commits differ from their parents.
+    pub fn changed_by(&self, commits: &[String]) -> Result<BTreeSet<PathBuf>, BisectError> {
+        let mut changed = BTreeSet::new();
+        for commit in commits {
+            let names = self
+                .repository
+                .text(CHANGED_NAMES.into_iter().chain([commit.as_str(), "--"]))?;
+            for name in names.split('\0').filter(|name| !name.is_empty()) {
+                changed.insert(self.repository.top.join(name));
             }
         }
-        Ok(false)
+        Ok(changed)
     }
 
     /// Returns the short id and the subject of a commit.

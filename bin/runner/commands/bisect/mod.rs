@@ -196,6 +196,7 @@ fn bisect(
         tester: Tester::new(request, &context),
         question: Question::new(args.any_failure),
         pinned: Pinned::default(),
+        pins_before_build: false,
     };
     let answer = bisection.run(good);
     let restored = checkout.restore();

@@ -218,10 +218,29 @@ impl Pinned {
         &self.copies
     }
 
-    /// Lets the [doubtful](Self::doubtful) files follow each commit.
-    pub fn release_doubtful(&mut self) {
-        self.doubtful.clear();
-        self.ambiguous.clear();
+    /// Returns the same files without the [doubtful](Self::doubtful) ones.
+    pub fn without_doubtful(&self) -> Self {
+        Self {
+            doubtful: BTreeSet::new(),
+            ambiguous: BTreeSet::new(),
+            ..self.clone()
+        }
+    }
+
+    /// Pins those of these files that could be a harness, as [doubtful](Self::doubtful) ones, and returns them.
+    pub fn add_possible_harnesses(&mut self, files: &BTreeSet<PathBuf>) -> Vec<PathBuf> {
+        let mut added = Vec::new();
+        for file in files {
+            if self.covers(file) || self.is_following(file.extension()) {
+                continue;
+            }
+            self.doubtful.insert(file.clone());
+            // The engine and the tree's own runner cannot be pinned.
+            if self.covers(file) {
+                added.push(file.clone());
+            }
+        }
+        added
     }
 
     /// Lets the [ambiguous](Self::ambiguous) files follow each commit.

@@ -18,6 +18,14 @@ use super::error::BisectError;
 use super::pinned::TestFiles;
 use super::question::{Sample, Samples};
 
+/// What came of running tests at one commit.
+pub enum TestRound {
+    /// Some tests have run.
+    Ran(Samples),
+    /// No test could run, for this reason.
+    Untestable(String),
+}
+
 /// Runs tests without recording anything: results of old commits must not get into the history of today's.
 pub struct Tester<'a> {
     start: Request,
@@ -124,7 +132,6 @@ impl<'a> Tester<'a> {
     }
 
     /// Runs each of these tests `runs` times, or only until one fails. Without names, it runs all that the user has selected.
-    /// The inner error says why no test could run.
     ///
     /// # Errors
     /// A signal has come.
@@ -133,12 +140,8 @@ impl<'a> Tester<'a> {
         tests: &[String],
         runs: u32,
         ends_at_failure: bool,
-    ) -> Result<Result<Samples, String>, BisectError> {
-        let has_seed = self
-            .start
-            .invocation
-            .random_seed
-            .is_some_and(|seed| seed != 0);
+    ) -> Result<TestRound, BisectError> {
+        let has_seed = self.start.invocation.random_seed.is_some();
         let repeats = match NonZeroU32::new(runs).filter(|runs| runs.get() > 1) {
             Some(runs) if has_seed => Repeats::Same(runs),
             Some(runs) => Repeats::Seeds(runs),
@@ -157,7 +160,7 @@ impl<'a> Tester<'a> {
         let record = flotilla_run::run(&request, self.context);
         self.check_signal()?;
         if record.reports.is_empty() || record.error.is_some() {
-            return Ok(Err(record.conclusion().gaps.join("; ")));
+            return Ok(TestRound::Untestable(record.conclusion().gaps.join("; ")));
         }
         let mut samples = Samples::new();
         for report in &record.reports {
@@ -165,7 +168,7 @@ impl<'a> Tester<'a> {
             let sample = self.sample(report, &name);
             samples.entry(name).or_default().push(sample);
         }
-        Ok(Ok(samples))
+        Ok(TestRound::Ran(samples))
     }
 
     /// Returns the selection of the tests with these names, or else the user's.

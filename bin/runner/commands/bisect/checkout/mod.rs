@@ -124,11 +124,16 @@ impl Checkout {
         Ok(files)
     }
 
-    /// Remembers those of these tests, settings and directories that the starting commit does not have, so that a later
-    /// build cannot change them either. Paths are absolute.
-    pub fn remember_untracked(&mut self, paths: &[PathBuf]) -> Result<(), BisectError> {
+    /// Remembers the pinned files that the starting commit does not have, so that a later build cannot change them either.
+    pub fn remember_untracked(&mut self, pinned: &Pinned) -> Result<(), BisectError> {
+        for path in pinned.copies() {
+            if let Some(copy) = FileCopy::take_up_to(path, u64::MAX) {
+                self.untracked.push((path.clone(), copy));
+            }
+        }
+        let paths = pinned.paths();
         let members = self.repository.with_submodules()?;
-        for path in paths {
+        for path in &paths {
             if let Some(top) = path.ancestors().find(|dir| dir.join(".git").exists())
                 && !self.repository.top.starts_with(top)
                 && !members.iter().any(|member| member.top == top)
@@ -158,13 +163,6 @@ impl Checkout {
             }
         }
         Ok(())
-    }
-
-    /// Remembers a file that the build has copied from the tests, so that it is put in place after each build like they are.
-    pub fn remember_copy(&mut self, path: &Path) {
-        if let Some(copy) = FileCopy::take_up_to(path, u64::MAX) {
-            self.untracked.push((path.to_owned(), copy));
-        }
     }
 
     /// Checks out a commit with its submodules, and returns those that it cannot have.
