@@ -10,8 +10,8 @@ use regex::Regex;
 use regex::bytes::Captures;
 
 use crate::error_report::{self, ErrorReport, Kind, group, with_line_feeds};
-use crate::masks::{Masks, native_places};
-use crate::reason::hunks;
+use crate::masks::{Masks, compared_values, native_places};
+use crate::reason::{hunks, without_scratch_paths};
 use crate::text::constant_regex;
 
 /// The number of lines at the end of a stream that stand for a failure without a message.
@@ -113,6 +113,11 @@ fn symptoms(
         streams.push(captured);
     }
     reader.read_streams(&streams);
+    let texts = streams.iter().map(|stream| stream.text());
+    for text in texts.chain(difference.map(Into::into)) {
+        let text = without_scratch_paths(&text);
+        reader.symptoms.hints.extend(compared_values(&text));
+    }
     if let Some(stacks) = output.stacks().filter(|stacks| stacks.has_frames) {
         reader.read_frames(stacks.text.as_bytes());
     }

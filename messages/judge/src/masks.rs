@@ -78,6 +78,14 @@ static MEASURE: LazyLock<Regex> = LazyLock::new(|| {
     ))
 });
 
+/// A long hexadecimal number or a temporary path, in the group `value`, that an assertion has compared with another.
+static COMPARED: LazyLock<Regex> = LazyLock::new(|| {
+    let sign =
+        r"\b(?i:expected|wanted|found|got|gave|received|returned|actual|was):? +|^\s*[+-]\s*";
+    let value = format!(r"0x[0-9a-fA-F]{{9,}}|(?:/var)?/tmp/{PATH_REST}");
+    constant_regex(&format!(r#"(?m)(?:{sign})["'`<«]?(?<value>{value})"#))
+});
+
 /// The masks for the failures of one run.
 #[derive(Clone, Debug)]
 pub struct Masks {
@@ -151,6 +159,12 @@ fn unless_value(found: &Captures<'_>) -> String {
     } else {
         "<number>".to_owned()
     }
+}
+
+/// Returns the values in a text that are masked like addresses and temporary paths, although the test may be about them.
+pub(super) fn compared_values(text: &str) -> impl Iterator<Item = String> {
+    let found = COMPARED.captures_iter(text);
+    found.map(|found| found["value"].to_owned())
 }
 
 /// Returns the places in native code that a text names, such as `a.cc:12`.

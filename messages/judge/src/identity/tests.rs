@@ -111,6 +111,11 @@ fn values_and_the_lines_of_the_test_are_not_masked() {
         "Error: no\n    at f (bundle.js:{3|4}:1)",
     ];
     assert_likeness(FAILED, Unknown, &in_other_files);
+    let like_addresses_and_temporary_paths = [
+        "expected 0x1, got {0x7ffd12345678|0x7ffd12345679}",
+        "Expected: '/tmp/a'\nReceived: '/tmp/{b|c}'",
+    ];
+    assert_likeness(FAILED, Unknown, &like_addresses_and_temporary_paths);
     let [first, second] = [1, 2].map(|code| output(Exit::Code(code), "", ""));
     assert_eq!(compare(first, second), Different);
 }
