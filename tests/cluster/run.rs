@@ -567,13 +567,8 @@ fn sent(ran: &Ran) -> BTreeMap<String, f64> {
 
 #[actix_rt::test]
 async fn a_large_file_leaves_this_machine_once_for_peers_that_trust_each_other() {
-    let fixture = Fixture::new();
-    for number in 0..60 {
-        fixture.test(
-            &format!("pass{number}"),
-            "test $(wc -c < \"$FIXTURE/large\") = 5000000; sleep 0.2",
-        );
-    }
+    let (fixture, gate) = gated_tree(200);
+    fixture.test("size", "test $(wc -c <large) = 5000000");
     fixture.file("large", crate::blobs::noise(5_000_000));
     let tree = open(&fixture, 60);
     let cluster = cluster(4).await;
@@ -581,8 +576,17 @@ async fn a_large_file_leaves_this_machine_once_for_peers_that_trust_each_other()
         cluster.befriend(one, other).await;
         cluster.until_friends(one, other).await;
     }
-    let options = options(&fixture.root(), 0, Some(peers(&cluster, &tree, &[1, 2, 3])));
-    let ran = Ran::of(options, &tree).await;
+    let options = options(&fixture.root(), 1, Some(peers(&cluster, &tree, &[1, 2, 3])));
+    let mut joined = 0;
+    let ran = Ran::watched(options, &tree, move |event, _| {
+        if matches!(event, EventKind::Notice(text) if text.contains(" joined (")) {
+            joined += 1;
+        }
+        if joined == 3 {
+            gate.open_at(event, " joined (");
+        }
+    })
+    .await;
     assert_eq!(ran.exit_code(), 0, "{:?}", ran.notices());
     let sent = sent(&ran);
     assert_eq!(sent.len(), 3, "{:?}", ran.notices());
