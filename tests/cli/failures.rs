@@ -153,6 +153,18 @@ fn many_failures_are_grouped_and_shown_in_part_on_a_terminal() {
 }
 
 #[test]
+fn the_command_of_a_rerun_has_the_seed_with_which_the_test_failed() {
+    let tree = Fixture::with(&[("fails", "exit 1")]);
+    let first = tree.run(&["--no-network"]).stdout();
+    let again = Ran(tree.shell(&command(&first, "Rerun the failure"))).stdout();
+    let seed = |text: &str| {
+        let (_, rest) = text.split_once("--random-seed=").unwrap();
+        rest.split_whitespace().next().unwrap().to_owned()
+    };
+    assert_eq!(seed(&again), seed(&first), "{again}");
+}
+
+#[test]
 fn the_command_of_a_rerun_chooses_the_same_tests_and_fits_the_last_lines() {
     let tree = talkative();
     let ran = tree.run(&["--no-network", "mjsunit/fa*"]);
@@ -160,7 +172,7 @@ fn the_command_of_a_rerun_chooses_the_same_tests_and_fits_the_last_lines() {
     let last: Vec<&str> = out.lines().rev().take(3).collect();
     assert!(last[0].starts_with("1 test: 1 failed ("), "{out}");
     assert!(
-        last[1].starts_with("Rerun the failure: ") && last[1].ends_with(" 'mjsunit/fa*'"),
+        last[1].starts_with("Rerun the failure: ") && last[1].contains(" 'mjsunit/fa*' "),
         "{out}"
     );
     assert_eq!(

@@ -156,7 +156,7 @@ impl ExecutorEventKind {
 pub enum BaselineTrial {
     /// The test passes there too.
     Passed,
-    /// It does not. The text names the test and the reason, for display.
+    /// The test does not pass there. The text names the test and the reason, for display.
     Failed(String),
 }
 

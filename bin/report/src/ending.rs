@@ -18,6 +18,9 @@ use crate::printable::on_one_line;
 /// Maximum number of tests that are named in each list but that of failures.
 const MAX_NAMED: usize = 10;
 
+/// The option that gives all tests of a run their seed.
+const SEED_OPTION: &str = "--random-seed";
+
 /// A reporter that prints the last lines of a run.
 pub struct Ending {
     console: Console,
@@ -179,7 +182,12 @@ impl Ending {
         if failed.is_grouped() {
             lines.push(format!("List {tests}: {command} --list"));
         }
-        lines.push(format!("Rerun {tests}: {command}"));
+        // The next run would draw another seed, with which the tests may pass.
+        let seed = match failed.seed() {
+            Some(seed) if !command.contains(SEED_OPTION) => format!(" {SEED_OPTION}={seed}"),
+            _ => String::new(),
+        };
+        lines.push(format!("Rerun {tests}: {command}{seed}"));
         lines
     }
 

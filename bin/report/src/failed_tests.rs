@@ -26,6 +26,8 @@ struct FailedTest {
     summary: String,
     /// What the failure has in common with the others of its group.
     cause: String,
+    /// The seed in the test's command, if it has one.
+    seed: Option<i64>,
 }
 
 impl FailedTests {
@@ -47,6 +49,7 @@ impl FailedTests {
             FailedTest {
                 summary: format!("{}{all}", failure::summary(report)),
                 cause: failure::cause(report),
+                seed: report.case.as_ref().and_then(|case| case.random_seed),
             },
         );
     }
@@ -54,6 +57,11 @@ impl FailedTests {
     /// Returns the number of tests.
     pub fn count(&self) -> usize {
         self.0.len()
+    }
+
+    /// Returns the seed of the run, if a failed test has used it.
+    pub fn seed(&self) -> Option<i64> {
+        self.0.values().find_map(|test| test.seed)
     }
 
     /// Returns the tests, sorted by name, each with the reason.
@@ -68,7 +76,7 @@ impl FailedTests {
         self.count() > MAX_LISTED
     }
 
-    /// Returns a line for each test, or for each group of tests that failed  for the same reason.
+    /// Returns a line for each test, or for each group of tests that failed for the same reason.
     pub fn lines(&self) -> Vec<String> {
         if !self.is_grouped() {
             return self

@@ -77,11 +77,10 @@ fn conflict(given: &Given<'_>, request: &Request) -> Option<&'static str> {
             "--watch reads the list of --test-list for each run, so that must be a regular file",
         );
     }
-    let baseline = request
-        .policy
-        .baseline
-        .as_ref()
-        .filter(|_| mode.runs_tests())?;
+    if !mode.runs_tests() {
+        return None;
+    }
+    let baseline = request.policy.baseline.as_ref()?;
     if subject.sandbox {
         return Some(
             "--baseline cannot be used with --sandbox: the baseline runs unconfined, on this machine",

@@ -229,7 +229,8 @@ impl Given<'_> {
                 .sancov_dir
                 .as_ref()
                 .map(|dir| std::path::absolute(dir).unwrap_or(dir.clone())),
-            random_seed: settings.random_seed,
+            // For V8's runner, 0 asks for a new seed.
+            random_seed: settings.random_seed.filter(|seed| *seed != 0),
             timeout: settings.timeout,
             max_output: settings.max_output,
             framework: match commands.framework {

@@ -389,6 +389,7 @@ impl PreparedTest for Test262Prepared {
             env: run.build.env.clone(),
             reason_patterns: self.suite.host.reasons.clone(),
             recipe,
+            random_seed: None,
             ..context.into_case(
                 self.suite.program.clone(),
                 args,

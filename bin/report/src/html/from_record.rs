@@ -201,13 +201,15 @@ fn changes(mut earlier: RunReader, results: &Results) -> Result<PageChanges, Rec
         // A test that only one of the runs has selected or reached has not changed.
         difference
             .newly_failing
-            .retain(|one| before.seen(&one.test) != Seen::NotRun);
+            .retain(|failing| before.seen(&failing.test) != Seen::NotRun);
         difference
             .new_tests
             .retain(|test| before.seen(test) != Seen::NotRun);
         difference.not_run_any_more.clear();
     }
-    difference.still_failing.retain(|one| one.before != one.now);
+    difference
+        .still_failing
+        .retain(|failing| failing.before != failing.now);
     let change = |test: NamedTest, before| PageChange {
         path: test.name,
         variation: test.variant,
@@ -216,7 +218,7 @@ fn changes(mut earlier: RunReader, results: &Results) -> Result<PageChanges, Rec
     let changed = |tests: Vec<ChangedTest>| {
         tests
             .into_iter()
-            .map(|one| change(one.test, one.before))
+            .map(|changed| change(changed.test, changed.before))
             .collect()
     };
     let named = |tests: Vec<NamedTest>| {

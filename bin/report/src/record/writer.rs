@@ -263,7 +263,7 @@ struct Spool {
 /// What the thread `events` is to do.
 enum SpoolOrder {
     Write(Vec<u8>),
-    /// It answers when it has written all earlier lines.
+    /// Asks for an answer as soon as all earlier lines are written.
     Confirm(oneshot::Sender<()>),
 }
 

@@ -186,10 +186,7 @@ fn options(request: &Request, root: &ReadRoot) -> Options {
         features: selection.features.clone(),
 
         extra_flags: invocation.extra_flags.clone(),
-        random_seed: match invocation.random_seed {
-            None | Some(0) => random_seed().into(),
-            Some(seed) => seed.into(),
-        },
+        random_seed: invocation.random_seed.unwrap_or_else(random_seed).into(),
         timeout: invocation.timeout,
         framework: invocation.framework,
         no_harness: invocation.no_harness,

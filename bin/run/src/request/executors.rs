@@ -104,7 +104,7 @@ pub enum CacheMode {
     Off,
     /// Do not run a test that has passed with the same inputs, but keep no result.
     Read,
-    /// The same, and keep results.
+    /// Do not run a test that has passed with the same inputs, and keep results.
     On,
 }
 

@@ -169,7 +169,7 @@ impl Execution<'_> {
         let mut network = Network::new(&needs)?;
         if network.uses_cache(&request.machines)
             && plan.products.follows(Conventions::NEW_SEED_EACH_RUN)
-            && request.invocation.random_seed.unwrap_or(0) == 0
+            && request.invocation.random_seed.is_none()
         {
             notice!(
                 "runner: warning: --remote-cache finds nothing without --random-seed: each run has a new seed"
