@@ -239,7 +239,7 @@ pub struct Launched {
 
 /// Starts the daemon in the background and waits until its ports answer.
 pub fn launch(home: &Home, args: &ServeArgs) -> Result<Launched, LaunchError> {
-    let mut command = Command::new(std::env::current_exe()?);
+    let mut command = Command::new(flotilla_os::machine::program_path()?);
     // Absolute, as the daemon leaves the current directory.
     command
         .arg("--home")

@@ -155,7 +155,7 @@ fn work_settings(work: &config::Work) -> WorkSettings {
             .collect(),
         ..WorkSettings::default()
     };
-    match std::env::current_exe() {
+    match flotilla_os::machine::program_path() {
         Ok(program) => WorkSettings {
             builtin: helper_commands::shell_command(&program),
             ..own

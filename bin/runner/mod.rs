@@ -51,6 +51,10 @@ fn run(words: &[OsString]) -> ExitCode {
         "help" => return commands::exit_code(help::main(words, commands::whole())),
         _ => {}
     }
+    if let Err(error) = flotilla_run::slots::check_descriptors_to_start() {
+        notice!("runner: {error}");
+        return ExitCode::Broken;
+    }
     match parse(name, words) {
         Ok(matches) => {
             start_logging();

@@ -1,11 +1,12 @@
 // test262 on Boa's shell, as far as it supports it.
 (function (global) {
   var log = console.log.bind(console);
+  var toText = String;
   var transfer = ArrayBuffer.prototype.transfer;
   var define = function (name, value) {
     Object.defineProperty(global, name, { value: value, writable: true, enumerable: false, configurable: true });
   };
-  define("print", function (text) { log(String(text)); });
+  define("print", function (text) { log(toText(text)); });
   define("$262", {
     global: global,
     // A detached buffer stays detached.

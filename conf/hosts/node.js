@@ -8,7 +8,13 @@ const path = require("path");
 const exit = process.exit.bind(process);
 const define = (object, name, value) =>
   Reflect.defineProperty(object, name, { value, writable: true, enumerable: false, configurable: true });
+// The mark of a test's end is printed after the test has changed or deleted what it liked, such as the `length` of typed
+// arrays. A short text is written at once, so it needs none of that.
+const encode = TextEncoder.prototype.encode.bind(new TextEncoder());
+const stdoutOfDeno = globalThis.Deno?.stdout;
+const printShort = (text) => (stdoutOfDeno ? stdoutOfDeno.writeSync(encode(text)) : fs.writeSync(1, text));
 const say = (descriptor, text) => {
+  if (descriptor === 1 && text.length < 100) return void printShort(text);
   const bytes = Buffer.from(text);
   for (let at = 0; at < bytes.length; ) at += fs.writeSync(descriptor, bytes, at);
 };
@@ -55,6 +61,18 @@ process.on("uncaughtException", (error) => fail("runtime", error));
 // An unhandled rejected promise is not an error in the language.
 process.on("unhandledRejection", () => {});
 
+// Ends the process when nothing is left to do. The runtime would exit with 0, even if a module still waits.
+let isModuleWaiting = false;
+function end() {
+  if (isModuleWaiting) say(2, "Test262:Uncaught:runtime:UnsettledAwait: the module never finished\n");
+  exit(isModuleWaiting ? 1 : 0);
+}
+// Deno would go on with code of its own, which throws if the test has changed arrays or has closed the global object.
+if (typeof Deno === "object") {
+  process.on("beforeExit", end);
+  define(globalThis, Symbol.for("Deno.isUnloadDispatched"), true);
+}
+
 const modules = new Map();
 let linking = Promise.resolve();
 
@@ -99,7 +117,8 @@ const importer = (file) => async (specifier, _, attributes) => {
   const module = moduleAt(at(specifier, file), typeOf(attributes));
   await link(module);
   await module.evaluate();
-  return module;
+  // Bun does not unwrap a module.
+  return module.namespace;
 };
 
 const dontContextify = vm.constants && vm.constants.DONT_CONTEXTIFY;
@@ -238,7 +257,7 @@ function evaluate(source, file, place) {
   }
 }
 
-function runModule(file, harness) {
+function runModule(file, harness, mark) {
   run(file, harness);
   let module;
   try {
@@ -246,15 +265,10 @@ function runModule(file, harness) {
   } catch (error) {
     fail("parse", error);
   }
-  // node exits with 0 when nothing is left to do, even if the module still waits.
-  let finished = false;
-  process.on("beforeExit", () => {
-    if (finished) return;
-    say(2, "Test262:Uncaught:runtime:UnsettledAwait: the module never finished\n");
-    exit(1);
-  });
+  isModuleWaiting = true;
+  process.on("beforeExit", end);
   link(module).then(
-    () => module.evaluate().then(() => { finished = true; }, (error) => fail("runtime", error)),
+    () => module.evaluate().then(() => { isModuleWaiting = false; mark(); }, (error) => fail("runtime", error)),
     (error) => fail("resolution", error),
   );
 }

@@ -4,7 +4,11 @@
     if (!Object.defineProperty) global[name] = value;
     else Object.defineProperty(global, name, { value: value, writable: true, enumerable: false, configurable: true });
   }
-  if (typeof print !== "function") define("print", function (text) { console.log(String(text)); });
+  if (typeof print !== "function") {
+    // A test may replace these globals.
+    var toText = String, own = console;
+    define("print", function (text) { own.log(toText(text)); });
+  }
   var transfer = typeof ArrayBuffer === "function" && ArrayBuffer.prototype.transfer;
   if (typeof $262 === "undefined") define("$262", {
     global: global,

@@ -334,7 +334,7 @@ impl SetupCommand {
     }
 }
 
-/// An empty test that shows whether a program can run the tests of a suite at all.
+/// A tiny test that a program must get right before its verdicts count.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trial {
     /// The program.
@@ -343,8 +343,8 @@ pub struct Trial {
     pub args: Vec<Arg>,
     /// The files that they name.
     pub recipe: Recipe,
-    /// A line that it must print on stdout.
-    pub marker: Option<String>,
+    /// Whether the program must end with an error. If not, it must end well and print [`END_MARK`](crate::judge::END_MARK).
+    pub must_fail: bool,
     /// What is wrong if it fails; the program's own message follows.
     pub failure: String,
 }

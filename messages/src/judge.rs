@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::outcome::{Exit, Outcome, Output};
+use crate::outcome::Outcome;
 
 /// How a test's output is judged (V8 9.2 to 13.8 `outproc/*.py`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,6 +86,8 @@ pub enum Judge {
         uncaught: Uncaught,
         /// Whether the harness reports that it has been evaluated.
         harness: HarnessReport,
+        /// Whether the test passes only if it prints [`END_MARK`].
+        marks_end: bool,
     },
     /// Node's tests.
     Node(NodeJudge),
@@ -98,21 +100,6 @@ pub enum Judge {
 }
 
 impl Judge {
-    /// Whether a process counts as crashed.
-    pub fn crashed(&self, output: &Output) -> bool {
-        match self {
-            Self::Node(node) => {
-                let in_terminal = node
-                    .template
-                    .as_ref()
-                    .is_some_and(|template| template.terminal);
-                let is_crash = matches!(output.exit, Exit::Signal(_)) || output.exit.is_exception();
-                !output.timed_out && !in_terminal && is_crash
-            }
-            _ => output.crashed(),
-        }
-    }
-
     /// Whether the output can be judged only if all of it is kept: standard error follows standard output.
     pub fn needs_whole_output(&self) -> bool {
         matches!(
@@ -158,6 +145,8 @@ pub struct TemplateRules {
 pub struct Checks {
     /// How the process must end.
     pub exit: ExitRule,
+    /// Which ends are crashes.
+    pub crashes: CrashRule,
     /// The comparison with the expected file, if there is one.
     pub compare: Option<Compare>,
     /// Patterns for standard output.
@@ -182,8 +171,10 @@ pub struct Checks {
 pub enum ExitRule {
     /// With this exit code.
     Code(i32),
-    /// With any code except 0, or by a signal.
+    /// With any code except 0, or by an abort where that is no crash.
     Failure,
+    /// By an abort, as a failed assertion of C causes.
+    Abort,
     /// In any way.
     Any,
 }
@@ -191,6 +182,32 @@ pub enum ExitRule {
 impl Default for ExitRule {
     fn default() -> Self {
         Self::Code(0)
+    }
+}
+
+/// Which ends of a process are crashes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CrashRule {
+    /// As in V8's runner: any signal but SIGABRT. The output does not count.
+    #[default]
+    V8,
+    /// Any signal. Also any exit code but 0, if the output has the report of a sanitizer, of a failed assertion of C, or
+    /// of a panic of Rust.
+    Strict,
+    /// As [`Self::Strict`], but an abort without such a report is how the engine fails.
+    AbortFails,
+}
+
+/// The variable with the options of UndefinedBehaviorSanitizer.
+pub const UBSAN_OPTIONS: &str = "UBSAN_OPTIONS";
+
+/// Returns the value of [`UBSAN_OPTIONS`] for tests whose rule is not [`CrashRule::V8`]. By default, that sanitizer lets
+/// a process go on and end well, and then its report would not count. The user's `own` options come last, and so win.
+pub fn halting_ubsan_options(own: Option<&str>) -> String {
+    const HALT: &str = "halt_on_error=1";
+    match own {
+        None | Some("") => HALT.to_owned(),
+        Some(own) => format!("{HALT}:{own}"),
     }
 }
 
@@ -305,6 +322,8 @@ pub struct Uncaught {
     /// How the phase of a SyntaxError is recognized if the pattern does not tell it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phases: Option<PhaseSigns>,
+    /// Whether the shell aborts after such an error, so that an abort is no crash.
+    pub aborts: bool,
 }
 
 /// Regular expressions for the report of a SyntaxError, from the match of [`Uncaught::pattern`] on. The first that matches
@@ -323,6 +342,9 @@ pub struct PhaseSigns {
 /// What a harness prints when all of it has been evaluated, before a negative test: without that line, the error may be
 /// the harness's own.
 pub const HARNESS_LOADED: &str = "Test262:HarnessLoaded";
+
+/// What is printed, at the end of a line, when a positive test has reached its end. An engine may exit with 0 before.
+pub const END_MARK: &str = "Test262:End";
 
 /// Whether a test's harness prints [`HARNESS_LOADED`], and where it is. If it does, a negative test needs that line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -23,7 +23,7 @@ pub enum Outcome {
     Pass,
     /// The judge rejected the output.
     Fail,
-    /// A signal other than SIGABRT, or an exception on Windows, ended the process before its deadline.
+    /// The process crashed before its deadline, by the [rule](crate::CrashRule) of its suite.
     Crash,
     /// The time limit expired.
     Timeout,

@@ -59,7 +59,7 @@ pub use plan::kinds::{
 };
 pub use plan::listed_tests::{ListedEntry, ListedTest, TestPart, listed_key};
 pub use plan::own_listing::{OwnListing, OwnTest};
-pub use plan::products::{Products, ProductsError};
+pub use plan::products::{EnvironmentRules, Products, ProductsError};
 pub use plan::provenance::{
     GivenFlags, InstanceProvenance, LackedVariants, MatchedRule, Provenance,
 };

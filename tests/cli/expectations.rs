@@ -270,8 +270,6 @@ fn a_written_list_of_failures_makes_the_next_run_green() {
     tree.status("[]");
     tree.test("slow", "sleep 1000");
     tree.test("sometimes", "case $* in *--jitless*) exit 1;; esac");
-    tree.file("test/message/fail/x.js", "exit 1\n");
-    tree.file("test/message/message.status", "[]");
     let list = tree.path("known.txt").display().to_string();
     let write = [
         "-t1",
@@ -280,7 +278,7 @@ fn a_written_list_of_failures_makes_the_next_run_green() {
         list.as_str(),
     ];
     says(
-        &run(&tree, &[], &[&write[..], &["mjsunit", "message"]].concat()),
+        &run(&tree, &[], &[&write[..], &["mjsunit"]].concat()),
         1,
         &[" failed"],
     );
@@ -290,11 +288,6 @@ fn a_written_list_of_failures_makes_the_next_run_green() {
         lines[0],
         "# Tests that did not pass, written by runner --write-expectations."
     );
-    // Regression: it was only a comment, so that the next run failed again.
-    assert!(
-        lines[1].starts_with("message/fail/x SKIP # cannot "),
-        "{text}"
-    );
     let others = [
         "bad FAIL",
         "crash CRASH",
@@ -302,9 +295,9 @@ fn a_written_list_of_failures_makes_the_next_run_green() {
         "slow TIMEOUT",
         "sometimes PASS FAIL",
     ];
-    assert_eq!(lines[2..], others.map(|line| format!("mjsunit/{line}")));
+    assert_eq!(lines[1..], others.map(|line| format!("mjsunit/{line}")));
     // A run that reads the list can write it again.
-    let again = [&write[..], &["mjsunit", "message"]].concat();
+    let again = [&write[..], &["mjsunit"]].concat();
     says(
         &run(&tree, &["known.txt"], &again),
         0,

@@ -35,6 +35,7 @@ mod residents;
 mod results;
 mod run;
 mod runs;
+mod sabotage;
 mod shell;
 mod stacks;
 mod stop;

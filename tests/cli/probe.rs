@@ -101,7 +101,7 @@ fn a_written_host_is_that_of_the_probe_and_can_be_checked() {
         "host.toml",
         text.replace(
             "%{harness}%{test}\"\n\n",
-            "%{harness}try { %{test} } catch (error) {}\"\n\n",
+            "%{harness}try { %{test} } catch (error) {}%{mark}\"\n\n",
         ),
     );
     says(

@@ -35,6 +35,11 @@ fn run_in(tree: &Fixture, dir: &str, args: &[&str]) -> Ran {
 fn three_commands_lead_from_a_repository_to_a_green_run() {
     let tree = project();
     tree.program("build/unit_tests", GTEST);
+    // No list excuses a test that cannot be put together.
+    for name in ["include-missing", "not-yaml"] {
+        fs::remove_file(tree.path(&format!("vendor/test262/test/built-ins/Array/{name}.js")))
+            .unwrap();
+    }
     says(&tree.subcommand(&[]), 2, &["runner init"]);
     says(
         &tree.subcommand(&["init"]),

@@ -89,7 +89,7 @@ fn what_a_harness_does_happens_for_each_test() {
             5,
         ),
         ("print('seen=' + read('/proc/self/stat'))", 5),
-        ("print('seen=1'); quit(0)", 1),
+        ("print('seen=1'); print('Test262:End'); quit(0)", 1),
         (
             "print('seen=1'); for (let t = Date.now(); Date.now() < t + 250;);",
             1,
@@ -200,21 +200,31 @@ fn a_killed_server_is_no_verdict_and_a_killed_runner_leaves_no_fork() {
     );
 }
 
-/// An engine whose tests are shell scripts. `$WARM` is set in a warm one.
+/// An engine whose tests are shell scripts. `$WARM` is set in a warm one. Its files have the path of the test, and then
+/// the mark, which it needs only to answer the trials.
 fn shell_host(tree: &Fixture) -> [&'static str; 4] {
     tree.program(
         "engine",
-        "#!/bin/sh\necho Test262:HarnessLoaded\nexec /bin/sh \"$@\"\n",
+        r#"#!/bin/sh
+[ "$1" = --warm ] && exec /bin/sh "$2"
+grep -q throw "$1" && exit 1
+test=$(head -n 1 "$1")
+exec 2>&-
+/bin/sh -c "$(tail -n 1 "$test")" && echo Test262:End
+"#,
     );
     tree.file(
         "host.toml",
         r#"can-block = true
 error = '(?P<type>Oops)'
-script = { args = ["%{compiled}"], file = "exec 2>&-; /bin/sh -c \"$(tail -n 1 %{quoted-path})\"" }
+script = { args = ["%{compiled}"], file = "%{quoted-path}\n%{mark}" }
 [warm]
-args = ["%{compiled-harness}"]
-harness = 'while read -r number file; do WARM=$$ sh -c "$(tail -n 1 "$(cat "$file")")"; echo Flotilla:Done:$number:$?; done'
-file = "%{quoted-path}"
+args = ["--warm", "%{compiled-harness}"]
+harness = '''while read -r number file; do
+  WARM=$$ sh -c "$(tail -n 1 "$(head -n 1 "$file")")" && echo Test262:End
+  echo Flotilla:Done:$number:$?
+done'''
+file = "%{quoted-path}\n%{mark}"
 "#,
     );
     ["--shell", "./engine", "--host", "host.toml"]

@@ -367,7 +367,7 @@ fn errors_in_a_suite_toml_are_reported_with_their_place() {
         ),
         (
             "kind = 'files'\nfiles = '*'\n[judge]\nregex = 'x'\n",
-            &["suite.toml:4:1: unknown field `regex`, expected one of `exit-code`, `expected`"],
+            &["suite.toml:4:1: unknown field `regex`, expected one of `exit-code`, `abort`"],
         ),
         ("kind = 'files'\n", &["missing key `files`"]),
         ("kind = 'gtest'\n", &["missing key `program`"]),

@@ -30,7 +30,7 @@ fn outcomes(tree: &Fixture, args: &[&str]) -> (Ran, BTreeMap<String, bool>) {
 fn fake_shell(tree: &Fixture) -> PathBuf {
     let shell = tree.path("fake");
     // The shell runs nothing: the content of a test's file decides.
-    fs::write(&shell, "#!/bin/sh\n[ \"$1\" = --run ] || exit 0\necho Test262:HarnessLoaded\ngrep -q sameValue.1,.2 \"$2\" && { echo 'Oops TypeError: no' >&2; exit 3; }\nexit 0\n").unwrap();
+    fs::write(&shell, "#!/bin/sh\n[ \"$1\" = --run ] || exit 0\necho Test262:HarnessLoaded\ngrep -q -e sameValue.1,.2 -e must.fail \"$2\" && { echo 'Oops TypeError: no' >&2; exit 3; }\necho Test262:End\n").unwrap();
     fs::set_permissions(&shell, fs::Permissions::from_mode(0o755)).unwrap();
     tree.file(
         "fake.toml",
@@ -527,27 +527,6 @@ fn nothing_is_left_behind_by_a_runner_that_was_killed() {
 }
 
 #[test]
-fn a_place_that_cannot_be_written_is_each_tests_failure() {
-    let tree = checkout();
-    let tmp = tree.path("tmp");
-    fs::write(&tmp, "a file").unwrap();
-    let output = tree
-        .command(&["--no-history", "built-ins/Array/pass"])
-        .env("TMPDIR", &tmp)
-        .output()
-        .unwrap();
-    let ran = Ran(output);
-    assert_eq!(ran.code(), Some(1), "{}", ran.all());
-    assert!(
-        ran.stdout()
-            .contains("cannot assemble the test: cannot write "),
-        "{}",
-        ran.all()
-    );
-    assert!(ran.stdout().contains("2 tests: "), "{}", ran.all());
-}
-
-#[test]
 fn tests_are_chosen_by_path_and_by_feature() {
     let tree = checkout();
     let count = |args: &[&str]| {
@@ -610,9 +589,9 @@ fn listings_say_which_tests_are_skipped_and_why() {
             "runner",
             "shell",
             "--test262",
-            "%{compiled}",
+            "%{compiled-harness}",
             "--module",
-            "test/language/module/imports.js"
+            "%{compiled}"
         ]
     );
     assert_eq!(of("language/runtime")["timeout"], 10.0);
@@ -713,7 +692,7 @@ fn a_host_file_is_all_that_another_shell_takes() {
         file.starts_with("\"use strict\";\n// the prelude\nfunction assert("),
         "{file}"
     );
-    assert!(file.ends_with("assert.sameValue(1, 1);\n"), "{file}");
+    assert!(file.contains("assert.sameValue(1, 1);\n\n;("), "{file}");
     let sloppy = fs::read_to_string(kept.join("built-ins/Array/pass.default.js")).unwrap();
     assert_eq!(
         file.strip_prefix("\"use strict\";\n"),

@@ -106,10 +106,7 @@ fn a_missing_expected_file_hides_no_crash() {
     says(
         &tree.run(&["s/aborts"]),
         1,
-        &[
-            "ended with signal 6 (SIGABRT); cannot read the expected output",
-            "the stack",
-        ],
+        &["CRASH: ended by signal 6 (SIGABRT)", "the stack"],
     );
     says(
         &tree.run(&["s/ends"]),

@@ -7,7 +7,7 @@ use flotilla_execution::pool::{RunEvidence, SetupError, expected_output, trial_f
 use flotilla_judge::Judging;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding};
 use flotilla_messages::untrusted::{LONG, untrusted_text};
-use flotilla_messages::{Judgement, Outcome, Output, TestCase};
+use flotilla_messages::{Judgement, Outcome, Output, TestCase, Trial};
 use flotilla_sandbox::job_process::probe_failure;
 use tokio::sync::OnceCell;
 
@@ -93,7 +93,7 @@ impl Attempts {
         };
         let expected_bytes = expected.as_ref().ok().and_then(Option::as_deref);
         let run = async {
-            self.trial(&case, watch).await?;
+            self.trials(&case, watch).await?;
             self.judged(&case, &spec, expected_bytes, watch).await
         };
         match run.await {
@@ -109,29 +109,38 @@ impl Attempts {
         }
     }
 
-    /// Makes sure that the engine of a test can run any test at all.
-    async fn trial(&self, case: &TestCase, watch: &Watch<'_>) -> Result<(), RemoteError> {
-        let mut trials = self.planner.packet.exec.trials.iter().zip(&self.trials);
-        let Some((trial, passed)) = trials.find(|(trial, _)| trial.program == case.program) else {
-            return Ok(());
-        };
-        let run = || async {
-            let spec = self
-                .planner
-                .test(&trial.beside(case))
-                .map_err(|error| RemoteError::Failed(error.to_string()))?;
-            // The run must not take the start of the trial for that of the test.
-            let silent = Watch {
-                executing: &|| (),
-                ..*watch
-            };
-            let output = self.last_step(case, &spec, false, &silent).await?;
-            match trial_failure(trial, &output) {
-                Some(why) => Err(RemoteError::Refused(format!("{}: {why}", trial.failure))),
-                None => Ok(()),
+    /// Makes sure that the engine of a test has passed its trials.
+    async fn trials(&self, case: &TestCase, watch: &Watch<'_>) -> Result<(), RemoteError> {
+        for (trial, passed) in self.planner.packet.exec.trials.iter().zip(&self.trials) {
+            if trial.program == case.program {
+                passed
+                    .get_or_try_init(|| self.trial(trial, case, watch))
+                    .await?;
             }
+        }
+        Ok(())
+    }
+
+    async fn trial(
+        &self,
+        trial: &Trial,
+        case: &TestCase,
+        watch: &Watch<'_>,
+    ) -> Result<(), RemoteError> {
+        let spec = self
+            .planner
+            .test(&trial.beside(case))
+            .map_err(|error| RemoteError::Failed(error.to_string()))?;
+        // The run must not take the start of the trial for that of the test.
+        let silent = Watch {
+            executing: &|| (),
+            ..*watch
         };
-        passed.get_or_try_init(run).await.copied()
+        let output = self.last_step(case, &spec, false, &silent).await?;
+        match trial_failure(trial, &output) {
+            Some(why) => Err(RemoteError::Refused(format!("{}: {why}", trial.failure))),
+            None => Ok(()),
+        }
     }
 
     /// Runs the action of a test until there is a judgement.

@@ -173,9 +173,7 @@ struct Wrapper {
 }
 
 fn run_action(plan: &str) -> io::Result<()> {
-    // The worker's sandbox may have no /proc, in which `current_exe` would look.
-    let program = std::env::args_os().next().unwrap_or_default();
-    let program = std::path::absolute(program)?.into_os_string();
+    let program = flotilla_os::machine::program_path()?.into_os_string();
     let root = std::env::current_dir()?;
     let run = RunId::random();
     // The worker's sandbox may lack a writable /tmp as well.

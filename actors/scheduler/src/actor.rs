@@ -13,8 +13,8 @@ use flotilla_runtime::DeathWatch;
 
 use crate::RunEvent;
 use crate::aggregator::AggregatorMsg;
-use crate::core::{Candidates, CaseRead, Effect, Input, SchedulerCore};
-use crate::lister::{self, CaseReader, Listing, ListingDemand};
+use crate::core::{Candidates, Effect, Input, SchedulerCore};
+use crate::lister::{self, Listing, ListingDemand};
 use crate::options::SchedulerOptions;
 
 /// The interval of [`Input::Tick`]: how often the core looks for late tests.
@@ -84,8 +84,6 @@ pub struct Scheduler {
     core: SchedulerCore,
     executors: BTreeMap<ExecutorId, Recipient<Order>>,
     aggregator: Recipient<AggregatorMsg>,
-    /// `Some` until the run ends.
-    reader: Option<CaseReader>,
     demand: Arc<ListingDemand>,
     /// Empty between inputs; kept to reuse its memory.
     effects: Vec<Effect>,
@@ -109,17 +107,11 @@ impl Scheduler {
         let demand = Arc::new(ListingDemand::default());
         // The first tests are wanted at once, even if no executor has joined yet.
         demand.wants_more.store(true, Ordering::Relaxed);
-        lister::start(
-            Arc::clone(&cases),
-            Arc::clone(&demand),
-            context.address().recipient(),
-        )?;
-        let reader = CaseReader::new(cases, context.address().recipient());
+        lister::start(cases, Arc::clone(&demand), context.address().recipient())?;
         Ok(context.run(Self {
             core: SchedulerCore::new(options),
             executors: BTreeMap::new(),
             aggregator,
-            reader: Some(reader),
             demand,
             effects: Vec::new(),
             watch,
@@ -156,11 +148,6 @@ impl Scheduler {
                 // The aggregator runs on the same arbiter, so it keeps up.
                 self.aggregator.do_send(message);
             }
-            Effect::ReadCase(test) => {
-                if let Some(reader) = &mut self.reader {
-                    reader.read(test);
-                }
-            }
             Effect::Stuck { reason } => self.break_off(format!("no executor is left: {reason}")),
         }
     }
@@ -172,7 +159,7 @@ impl Scheduler {
         self.watch.send(RunEvent::Broken(cause));
     }
 
-    /// Logs the progress of the run, and ends the case reader with the run.
+    /// Logs the progress of the run.
     fn note(&mut self, message: &AggregatorMsg) {
         match message {
             AggregatorMsg::Event(EventKind::Listed {
@@ -191,7 +178,6 @@ impl Scheduler {
                     let span = last.saturating_duration_since(first).as_secs_f64();
                     log::info!("{span:.3} s from the first lease to the last verdict");
                 }
-                self.reader = None;
             }
             _ => {}
         }
@@ -270,14 +256,6 @@ impl Handler<Candidates> for Scheduler {
 
     fn handle(&mut self, candidates: Candidates, _: &mut Self::Context) {
         self.handle(Input::Candidates(candidates));
-    }
-}
-
-impl Handler<CaseRead> for Scheduler {
-    type Result = ();
-
-    fn handle(&mut self, read: CaseRead, _: &mut Self::Context) {
-        self.handle(Input::CaseRead(read));
     }
 }
 

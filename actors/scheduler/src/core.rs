@@ -38,7 +38,7 @@ use flotilla_messages::{CaseId, EventKind, TestName, Times, Why};
 use self::assign::{Outbox, Sweeps, taken_back};
 use self::confirm::Confirmations;
 pub use self::demand::ASSUMED_SLOTS;
-pub use self::effect::{CaseRead, Effect, Input, ReadCase};
+pub use self::effect::{Effect, Input};
 use self::ending::{Ending, Failures};
 use self::excuses::{Excuses, PendingVerdict};
 use self::executors::{Answered, Executor, Executors};
@@ -47,7 +47,7 @@ use self::lost::Strikes;
 use self::rerun::RerunQueue;
 use self::table::{Index, Table, TypicalLength};
 pub use self::unable::Candidates;
-use self::unable::{Absences, Refusals, Unrun};
+use self::unable::{Absences, Refusals};
 use crate::aggregator::{AggregatorMsg, Attempt};
 use crate::options::SchedulerOptions;
 
@@ -66,8 +66,6 @@ pub struct SchedulerCore {
     absences: Absences,
     strikes: Strikes,
     failures: Failures,
-    /// The verdicts without a result from an executor, which wait for their test cases.
-    unrun: BTreeMap<CaseId, Unrun>,
     typical: TypicalLength,
     outbox: Outbox,
     /// Why tests that had a lease wait for another one.
@@ -103,7 +101,6 @@ impl SchedulerCore {
             absences: Absences::default(),
             strikes: Strikes::new(options.infra_retries),
             failures: Failures::new(options.failure_limit),
-            unrun: BTreeMap::new(),
             typical: TypicalLength::default(),
             outbox: Outbox::default(),
             reasons: BTreeMap::new(),
@@ -136,10 +133,7 @@ impl SchedulerCore {
             }
             Input::Found(entries) => (None, entries.len()),
             Input::Tick | Input::AllFound => (None, usize::MAX),
-            Input::Rated { .. }
-            | Input::Candidates(_)
-            | Input::CaseRead(_)
-            | Input::Stop { .. } => (None, 1),
+            Input::Rated { .. } | Input::Candidates(_) | Input::Stop { .. } => (None, 1),
         };
         self.apply(now, input, effects);
         // The limit is checked before anything is leased, so that no test starts after the last failure.
@@ -154,7 +148,6 @@ impl SchedulerCore {
         }
         self.settle_excuses(now, effects);
         self.outbox.flush(effects);
-        self.give_up_reading(now, effects);
         self.end_if_done(now, effects);
     }
 
@@ -257,7 +250,6 @@ impl SchedulerCore {
                 self.handle_event(now, executor, kind, effects);
             }
             Input::Candidates(candidates) => self.absences.set(now, candidates),
-            Input::CaseRead(read) => self.case_read(read, effects),
             Input::Tick => {}
             Input::Stop { reason, kill } => self.stop(now, reason, kill, effects),
         }

@@ -31,7 +31,7 @@ use flotilla_messages::{RunEnd, StopReason};
 use flotilla_runtime::ActorDied;
 
 pub use self::actor::{HowMany, Join, PeersWanted, Rated, Rates, Scheduler, Stop, TimeLeft};
-pub use self::core::{ASSUMED_SLOTS, Candidates, CaseRead, Effect, Input, ReadCase, SchedulerCore};
+pub use self::core::{ASSUMED_SLOTS, Candidates, Effect, Input, SchedulerCore};
 pub use self::options::{ConfirmFailures, FailureLimit, INFRA_RETRIES, Reruns, SchedulerOptions};
 
 /// An event that ends a run, or requests its end.

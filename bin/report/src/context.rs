@@ -76,6 +76,7 @@ impl Context {
             shard: (count > 1).then_some(ShardForm {
                 number: index + 1,
                 count,
+                divided: None,
             }),
             selection: self.selection.clone(),
             project: self.project.clone(),

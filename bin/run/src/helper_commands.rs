@@ -23,7 +23,7 @@ pub fn reaper_command(program: &Path) -> Vec<OsString> {
 /// Returns the words that start this program as a job process: this very version, even if its file has been replaced.
 pub fn job_process_command() -> Vec<OsString> {
     vec![
-        flotilla_os::machine::own_program().into(),
+        flotilla_os::machine::own_program().into_os_string(),
         JOB_PROCESS.into(),
     ]
 }

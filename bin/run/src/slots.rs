@@ -14,6 +14,20 @@ pub struct TooFewDescriptors {
     needed: u64,
 }
 
+/// Checks that a command has the descriptors to start, and to say what else it lacks.
+///
+/// # Errors
+/// [`TooFewDescriptors`] if it has not.
+pub fn check_descriptors_to_start() -> Result<(), TooFewDescriptors> {
+    const NEEDED_TO_START: u64 = 20;
+    let limit = allow_open_files(NEEDED_TO_START);
+    if limit < NEEDED_TO_START {
+        let needed = descriptors_for(1);
+        return Err(TooFewDescriptors { limit, needed });
+    }
+    Ok(())
+}
+
 /// Returns the number of slots on this machine; 0 if only peers run tests.
 ///
 /// # Errors

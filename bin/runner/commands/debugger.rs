@@ -110,7 +110,7 @@ pub fn main(
         .case(only(&*plan.cases, request, debugger)?)
         .map_err(DebuggerError::Unrunnable)?;
     let program = request.environment.program.path()?;
-    let variables = environment::for_tests(request, plan.products.keeps_lang());
+    let variables = environment::for_tests(request, plan.products.environment_rules());
     let launcher = Launcher::new(ReadRoot::clone(&plan.root), variables);
     let name = case.name.to_string();
     signals.leave_interrupts();

@@ -1,10 +1,12 @@
-//! `runner init`: looks at a project, and writes its `runner.toml`. It runs none of the programs that it finds.
+//! `runner init`: looks at a project, and writes its `runner.toml`.
 
 use std::path::{Path, PathBuf};
 
 use clap::{ArgMatches, Command, CommandFactory, Parser};
 use flotilla_messages::{ExitCode, System};
-use flotilla_run::request::Environment;
+use flotilla_report::printable::on_one_line;
+use flotilla_run::plan::PlanError;
+use flotilla_run::request::{BUILTIN, Environment};
 use flotilla_run::tree::engines::is_loose_program;
 use flotilla_suites::{
     Host, SETTINGS_FILE, TreeFeatures, is_google_test, is_test262, test262_fetch_command,
@@ -32,6 +34,11 @@ const SKIP_LISTS: [&str; 4] = [
 ];
 /// The file in which QuickJS lists the tests that fail.
 const QUICKJS_ERRORS: &str = "test262_errors.txt";
+/// The files in which JavaScriptCore lists the tests that fail: on Linux, and elsewhere.
+const JSC_EXPECTATIONS: [&str; 2] = [
+    "test262/expectations-linux.yaml",
+    "test262/expectations.yaml",
+];
 /// The file that gets the result of the probe.
 const HOST: &str = "host.toml";
 /// The list that `--write-expectations` is to update.
@@ -45,10 +52,11 @@ options! {
         bin_name = "runner init",
         max_term_width = 110,
         after_help = "It looks for a checkout of test262, your engine, lists of skipped and failing tests, and GoogleTest binaries,\n\
-                      so build the project first. No file is overwritten, and no program is run but that of --shell."
+                      so build the project first. No file is overwritten. Programs that are named like a shell are tried on\n\
+                      small scripts, until one runs them; with --shell, only that one."
     )]
     pub(crate) struct InitCommand {
-        /// Your engine: a program that runs a JavaScript file [default: one that is named like a shell].
+        /// Your engine: a program that runs a JavaScript file [default: one that is named like a shell, and does].
         [program] #[arg(long, value_name = "PATH")]
         shell: Option<PathBuf>,
     }
@@ -90,23 +98,21 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     .subject;
     project.has_users_test262 =
         own.test262.is_some() && project.test262.is_none() && project.gtest.is_empty();
-    if let Some(shell) = shell {
-        project.shells = vec![shell.strip_prefix(&root).unwrap_or(&shell).to_owned()];
-        // If each run probed anew, an engine that breaks its modules would have their tests skipped, and stay green.
-        if project.wants_test262()
-            && shell.is_file()
-            && Host::kind_of_shell(&shell).is_none()
-            && !Path::new(HOST).exists()
-        {
-            create(
-                Path::new(HOST),
-                &host_file(shell.display().to_string(), environment)?,
-            )?;
-            print(&format!(
-                "Wrote {HOST}, with what a probe found out about the engine.\n"
-            ))?;
-            project.has_host = true;
-        }
+    // The environment and the user's own settings name an engine too.
+    let configured = own
+        .shell
+        .filter(|shell| shell != BUILTIN)
+        .map(PathBuf::from);
+    let host = match shell.or(configured) {
+        Some(shell) => project.take_named_engine(shell, &root, environment)?,
+        None => project.find_engine(environment)?,
+    };
+    // If each run probed anew, an engine that breaks its modules would have their tests skipped, and stay green.
+    if let Some(host) = host
+        && project.wants_test262()
+    {
+        save_host(&host)?;
+        project.has_host = true;
     }
     if !project.wants_test262() && project.gtest.is_empty() && !project.has_suites {
         return Err(CommandError::NothingFound);
@@ -135,6 +141,17 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     }
     print(&text)?;
     Ok(ExitCode::Success)
+}
+
+/// Writes what a probe has found, unless the project has a host file already.
+fn save_host(text: &str) -> Result<(), CommandError> {
+    match create(Path::new(HOST), text) {
+        Ok(()) => Ok(print(&format!(
+            "Wrote {HOST}, with what a probe found out about the engine.\n"
+        ))?),
+        Err(CommandError::Exists(_)) if Host::named(HOST).is_ok() => Ok(()),
+        Err(error) => Err(error),
+    }
 }
 
 /// What a directory has. Paths are relative to it, the shortest first.
@@ -176,6 +193,7 @@ impl Project {
                 walk.skip_current_dir();
             } else if is_test262(entry.path()) {
                 walk.skip_current_dir();
+                paths.extend(jsc_expectations(entry.path()));
                 paths.extend([entry.path().join("config.yaml"), entry.into_path()]);
             }
         }
@@ -191,10 +209,46 @@ impl Project {
         {
             project.add(root, path);
         }
+        let is_debug = |shell: &Path| shell.iter().any(|dir| dir.eq_ignore_ascii_case("debug"));
         project
             .shells
-            .sort_by_key(|shell| Host::kind_of_shell(shell).is_none());
+            .sort_by_key(|shell| (Host::kind_of_shell(shell).is_none(), is_debug(shell)));
         project
+    }
+
+    /// Takes the engine of `--shell`. Returns its host file, if it is to run test262 and is built.
+    fn take_named_engine(
+        &mut self,
+        shell: PathBuf,
+        root: &Path,
+        environment: &Environment,
+    ) -> Result<Option<String>, CommandError> {
+        self.shells = vec![shell.strip_prefix(root).unwrap_or(&shell).to_owned()];
+        let is_there = shell.is_file() || which::which(&shell).is_ok();
+        if !self.wants_test262() || !is_there {
+            return Ok(None);
+        }
+        host_file(shell.display().to_string(), environment).map(Some)
+    }
+
+    /// Drops programs from `shells` until the first one runs JavaScript, and returns its host file.
+    fn find_engine(&mut self, environment: &Environment) -> Result<Option<String>, CommandError> {
+        while let Some(shell) = self.shells.first() {
+            let path = Path::new(".").join(shell).display().to_string();
+            match host_file(path, environment) {
+                Err(CommandError::Plan(error)) if matches!(&*error, PlanError::Open(open) if open.is_no_engine()) =>
+                {
+                    let shell = shell.display().to_string();
+                    let shell = on_one_line(&shell);
+                    print(&format!(
+                        "{shell} does not run a file of JavaScript, so it is not the engine.\n"
+                    ))?;
+                    self.shells.remove(0);
+                }
+                found => return found.map(Some),
+            }
+        }
+        Ok(None)
     }
 
     fn add(&mut self, root: &Path, path: &Path) {
@@ -206,7 +260,9 @@ impl Project {
             }
         } else if SKIP_LISTS.iter().any(|list| path.ends_with(list)) {
             self.skip_lists.push(relative);
-        } else if path.ends_with(QUICKJS_ERRORS) {
+        } else if path.ends_with(QUICKJS_ERRORS)
+            || JSC_EXPECTATIONS.iter().any(|list| path.ends_with(list))
+        {
             self.expectations.push(relative);
         } else if is_loose_program(path) {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
@@ -328,6 +384,16 @@ impl Project {
             )),
             _ => {}
         }
+        let is_builtin = self
+            .shells
+            .first()
+            .is_some_and(|shell| shell == Path::new(BUILTIN));
+        if self.wants_test262() && !self.has_host && !is_builtin {
+            steps.push((
+                "set `host` to the file of 'runner host init'".into(),
+                "once the engine is built; or a feature that it loses is only skipped".into(),
+            ));
+        }
         for binary in &self.namesakes {
             steps.push((
                 format!("write a suite.toml for {}", binary.display()),
@@ -344,6 +410,17 @@ impl Project {
         ));
         steps
     }
+}
+
+/// Returns JavaScriptCore's list of failures for this system, if a checkout of test262 has one.
+fn jsc_expectations(checkout: &Path) -> Option<PathBuf> {
+    let lists = match System::HOST {
+        System::Linux => &JSC_EXPECTATIONS[..],
+        _ => &JSC_EXPECTATIONS[1..],
+    };
+    let parent = checkout.parent()?;
+    let mut paths = lists.iter().map(|list| parent.join(list));
+    paths.find(|path| path.is_file())
 }
 
 /// Whether a program is named like a shipped host, like its project, or after JavaScript.

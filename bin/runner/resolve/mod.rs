@@ -177,7 +177,7 @@ pub fn current_environment() -> Environment {
         variables: std::env::vars_os().collect(),
         cache_directory: xdg_directory("XDG_CACHE_HOME", ".cache"),
         config_directory: xdg_directory("XDG_CONFIG_HOME", ".config"),
-        program: OwnProgram::new(std::env::current_exe()),
+        program: OwnProgram::new(flotilla_os::machine::program_path()),
     }
 }
 

@@ -4,6 +4,7 @@ use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::{Captured, Checks, Compare, Exit, ExitRule, Output, Patterns, Stream};
 use regex::Regex;
 
+use crate::crash::is_abort;
 use crate::line_reader::{Comparison, LineEnds, LineJudge};
 use crate::printed::{Printed, TooLong};
 use crate::search::{First, MAX_COMPILED_BYTES};
@@ -123,6 +124,8 @@ fn exit_failure(exit: Exit, rule: ExitRule) -> Option<String> {
         ExitRule::Any => None,
         ExitRule::Failure if !exit.success() => None,
         ExitRule::Failure => Some(format!("ended with {exit}, expected a failure")),
+        ExitRule::Abort if is_abort(exit) => None,
+        ExitRule::Abort => Some(format!("ended with {exit}, expected an abort")),
         ExitRule::Code(code) if exit == Exit::Code(code) => None,
         ExitRule::Code(0) => Some(format!("ended with {exit}")),
         ExitRule::Code(code) => Some(format!("ended with {exit}, expected exit code {code}")),
@@ -350,7 +353,7 @@ fn google_test_skipped(name: &str) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use flotilla_messages::{
-        Captured, Checks, Exit, ExitRule, Judge, LeftBehind, Outcome, Patterns, SkipRule,
+        Captured, Checks, CrashRule, Exit, ExitRule, Judge, LeftBehind, Outcome, Patterns, SkipRule,
     };
     use proptest::prelude::*;
 
@@ -552,6 +555,7 @@ mod tests {
 
     fn judged(skip: &SkipRule, stdout: &str, stderr: &str, code: i32) -> (Outcome, Option<String>) {
         let checks = Checks {
+            crashes: CrashRule::Strict,
             exit: ExitRule::Code(0),
             compare: None,
             stdout: Patterns {

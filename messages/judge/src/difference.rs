@@ -296,7 +296,7 @@ fn signed_line(sign: char, line: &str) -> String {
 #[cfg(test)]
 mod tests {
     use flotilla_messages::{
-        Captured, Checks, Compare, Exit, ExitRule, Patterns, SkipRule, TemplateRules,
+        Captured, Checks, Compare, CrashRule, Exit, ExitRule, Patterns, SkipRule, TemplateRules,
     };
     use proptest::prelude::*;
 
@@ -319,6 +319,7 @@ mod tests {
         let stdout = Patterns::default();
         let stderr = Patterns::default();
         Judge::Checks(Checks {
+            crashes: CrashRule::Strict,
             exit: ExitRule::Any,
             compare,
             stdout,
@@ -400,6 +401,7 @@ mod tests {
     fn other_judges_have_none() {
         assert_eq!(diff(&Judge::ExitCode, "a", "b"), None);
         let alone = Checks {
+            crashes: CrashRule::Strict,
             exit: ExitRule::Any,
             compare: None,
             stdout: Patterns::default(),

@@ -9,6 +9,7 @@ use flotilla_messages::{
 use regex::Regex;
 use regex::bytes::Captures;
 
+use crate::crash::is_violent;
 use crate::error_report::{self, ErrorReport, Kind, group, with_line_feeds};
 use crate::masks::{Masks, compared_values, native_places};
 use crate::reason::{hunks, without_scratch_paths};
@@ -20,8 +21,6 @@ const LAST_LINES: usize = 10;
 const TOP_FRAMES: usize = 3;
 /// How a debugger names a function without a symbol.
 const UNNAMED: &str = "??";
-/// The exit codes of a shell whose child has ended by SIGILL, SIGTRAP, SIGABRT, SIGBUS, SIGFPE or SIGSEGV.
-const CHILD_CRASHED: [i32; 6] = [132, 133, 134, 135, 136, 139];
 /// The end of a text that was too long for a reason or for a difference.
 const ELLIPSIS: &str = "...";
 
@@ -95,7 +94,7 @@ fn symptoms(
         explanation: Some(Reason::parse(reason).message),
         symptoms: Symptoms::default(),
     };
-    reader.symptoms.is_crash = !output.timed_out && is_crash(output.exit);
+    reader.symptoms.is_crash = !output.timed_out && is_violent(output.exit);
 
     let mut streams = Vec::new();
     for (stream, captured) in [
@@ -327,13 +326,6 @@ impl Reader<'_> {
             self.symptoms.messages.extend(lines);
         }
         self.symptoms
-    }
-}
-
-fn is_crash(exit: Exit) -> bool {
-    match exit {
-        Exit::Signal(_) => true,
-        Exit::Code(code) => exit.is_exception() || CHILD_CRASHED.contains(&code),
     }
 }
 

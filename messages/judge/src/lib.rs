@@ -20,6 +20,7 @@
 
 mod allocations;
 mod checks;
+mod crash;
 mod difference;
 mod error_report;
 mod exception;
@@ -40,6 +41,7 @@ mod test262;
 mod text;
 
 pub use checks::{matches_anything, pattern_problem, with_google_test};
+pub use crash::{is_abort, is_unmeant_end};
 pub use difference::difference;
 pub use identity::{identify, identify_run};
 pub use judging::{Judging, LongStream, judge, remove_reports};

@@ -8,14 +8,14 @@ use std::borrow::Cow;
 use std::cell::OnceCell;
 
 use flotilla_messages::Captured;
-use flotilla_messages::judge::{Checks, HarnessReport, Judge, Stream};
+use flotilla_messages::judge::{Checks, Judge, Stream};
 use regex::Regex;
 
 use crate::checks::ExpectedLines;
 use crate::line_reader::{LineEnds, LineJudge, LineReader};
 use crate::search::{First, Searches, WordSearch};
 use crate::text::{is_space, pattern_of, strip};
-use crate::{allocations, checks, exception, grokdump, lines, node, template, test262};
+use crate::{allocations, checks, crash, exception, grokdump, lines, node, template, test262};
 
 /// A stream that has ended. Each answer is true of all of it, even if only a part was kept.
 pub(super) struct Printed<'t> {
@@ -97,6 +97,12 @@ impl<'t> Printed<'t> {
         }
     }
 
+    /// Whether the pattern is known to match. Of a long stream that nobody watched, only the part that was kept counts.
+    pub(super) fn shows(&self, regex: &Regex) -> bool {
+        self.matches(regex)
+            .unwrap_or_else(|_| regex.is_match(&self.captured.text()))
+    }
+
     /// The first match of the pattern.
     pub(super) fn first(&self, regex: &Regex) -> Result<Option<First<'_>>, TooLong> {
         if let Some(watched) = &self.watched {
@@ -132,7 +138,8 @@ impl<'a> Watcher<'a> {
             _ => None,
         };
         let lines = line_reader(judge, expected, stream);
-        let searches = Searches::new(patterns(judge, stream), matches!(judge, Judge::Checks(_)));
+        let patterns = [patterns(judge, stream), crash::searched(judge)].concat();
+        let searches = Searches::new(patterns, matches!(judge, Judge::Checks(_)));
         Self {
             lines,
             decoder: Decoder::default(),
@@ -221,18 +228,12 @@ fn patterns(judge: &Judge, stream: Stream) -> Vec<String> {
     let texts = |texts: &[&str]| texts.iter().map(|text| regex::escape(text)).collect();
     match (judge, stream) {
         (Judge::Checks(checks), _) => checks::searched(checks, stream),
-        (
-            Judge::Test262 {
-                uncaught, harness, ..
-            },
-            _,
-        ) => {
-            let mut patterns = vec![uncaught.pattern.clone()];
-            if *harness != HarnessReport::Silent && stream == Stream::Stdout {
-                patterns.push(pattern_of(&test262::LOADED));
-            }
-            patterns
-        }
+        (Judge::Test262 { uncaught, .. }, Stream::Stdout) => vec![
+            uncaught.pattern.clone(),
+            pattern_of(&test262::LOADED),
+            pattern_of(&test262::ENDED),
+        ],
+        (Judge::Test262 { uncaught, .. }, Stream::Stderr) => vec![uncaught.pattern.clone()],
         (Judge::Exception { .. }, Stream::Stdout) => {
             let mut patterns: Vec<String> = texts(&[exception::FAILED, exception::COMPLETE]);
             patterns.push(pattern_of(&exception::REPORT));

@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use flotilla_messages::judge::{HARNESS_LOADED, HarnessReport, PhaseSigns};
+use flotilla_messages::judge::{END_MARK, HARNESS_LOADED, HarnessReport, PhaseSigns};
 use flotilla_messages::{Captured, Exit, Negative, Phase, Uncaught};
 use regex::Regex;
 
@@ -23,6 +23,10 @@ const SYNTAX_ERROR: &str = "SyntaxError";
 /// The line by which the harness reports that it is loaded. An engine that does not parse the harness may show the statement that would have printed it.
 pub(super) static LOADED: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(&format!(r"(?m)^{HARNESS_LOADED}$")));
+
+/// The mark of a test's end. The test may have left a line unfinished before it.
+pub(super) static ENDED: LazyLock<Regex> =
+    LazyLock::new(|| constant_regex(&format!(r"(?m){END_MARK}$")));
 
 fn phase_by_signs(signs: &PhaseSigns, report: &str) -> Result<Option<Phase>, HostPatternError> {
     let signs = [
@@ -152,7 +156,8 @@ fn parse_report(uncaught: &Uncaught, pattern: &Regex, found: &First<'_>) -> Opti
     }))
 }
 
-/// Why the test fails, if it does. `completion` is what is wrong with the messages of an asynchronous test.
+/// Why the test fails, if it does. `completion` is what is wrong with the mark of its end, or with the messages of an
+/// asynchronous test.
 pub(super) fn failure<'t>(
     exit: Exit,
     stdout: &Printed<'t>,
@@ -200,6 +205,12 @@ pub(super) fn failure<'t>(
         (None, Some(found)) => Some(format!("uncaught {} ({ended})", shortened(&found.line))),
         (None, None) => Some(ended),
     })
+}
+
+/// Why a test that must mark its end fails, if the mark is missing.
+pub(super) fn early_end(exit: Exit, stdout: &Printed<'_>) -> Result<Option<String>, TooLong> {
+    let is_early = !stdout.matches(&ENDED)?;
+    Ok(is_early.then(|| format!("the engine ended with {exit} before the end of the test")))
 }
 
 /// Describes an error that came before the harness had been evaluated.
@@ -252,18 +263,21 @@ impl LineJudge for Completion {
     }
 }
 
-/// Removes the line [`HARNESS_LOADED`], which is not the test's own output.
-pub(super) fn remove_loaded_line(stdout: &mut Captured) {
-    let (head, _) = stdout.parts();
-    let mut start = 0;
-    for line in head.split_inclusive(|byte| *byte == b'\n') {
-        let end = start + line.len();
-        if line.trim_ascii_end() == HARNESS_LOADED.as_bytes() {
-            stdout.bytes.drain(start..end);
-            stdout.total = stdout.total.saturating_sub((end - start) as u64);
-            return;
-        }
-        start = end;
+/// Removes a mark that ends a line, with that end. The mark is not the test's own output.
+pub(super) fn remove_mark(stdout: &mut Captured, mark: &str) {
+    let tail_start = stdout.parts().0.len();
+    let mut end = 0;
+    for line in stdout.bytes.split_inclusive(|byte| *byte == b'\n') {
+        let line_start = end;
+        end += line.len();
+        let Some(before) = line.trim_ascii_end().strip_suffix(mark.as_bytes()) else {
+            continue;
+        };
+        let start = line_start + before.len();
+        stdout.tail -= end.saturating_sub(start.max(tail_start));
+        stdout.total = stdout.total.saturating_sub((end - start) as u64);
+        stdout.bytes.drain(start..end);
+        return;
     }
 }
 
@@ -295,6 +309,7 @@ mod tests {
             asynchronous,
             uncaught,
             harness: HarnessReport::Silent,
+            marks_end: false,
         };
         judge(&by, output, None).why
     }
@@ -307,6 +322,7 @@ mod tests {
         Uncaught {
             pattern: pattern.into(),
             phases: None,
+            aborts: false,
         }
     }
 
@@ -372,6 +388,7 @@ mod tests {
             kind: "SyntaxError".into(),
         });
         let by = Judge::Test262 {
+            marks_end: false,
             negative,
             asynchronous: false,
             uncaught: uncaught(),
@@ -406,6 +423,7 @@ mod tests {
             kind: "SyntaxError".into(),
         });
         let by = Judge::Test262 {
+            marks_end: false,
             negative,
             asynchronous: false,
             uncaught: uncaught(),
@@ -431,7 +449,7 @@ mod tests {
     fn the_line_of_the_harness_is_not_shown() {
         let shown = |text: &str| {
             let mut stdout = Captured::whole(text);
-            remove_loaded_line(&mut stdout);
+            remove_mark(&mut stdout, HARNESS_LOADED);
             assert_eq!(stdout.cut(), 0);
             stdout.text().into_owned()
         };
@@ -464,6 +482,7 @@ mod tests {
             parse: Some(r"\.js:\d".into()),
         };
         let uncaught = Uncaught {
+            aborts: false,
             pattern: r"(?m)^(?P<type>\w+): ".into(),
             phases: Some(phases),
         };
@@ -581,7 +600,7 @@ mod tests {
         assert!(
             failure(&aborted, None, false, &qjs)
                 .unwrap()
-                .contains("ended with")
+                .contains("SIGABRT")
         );
     }
 

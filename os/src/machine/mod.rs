@@ -6,7 +6,7 @@
 #[cfg_attr(windows, path = "windows.rs")]
 mod system;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 pub use self::system::*;
@@ -59,9 +59,26 @@ pub fn oom_kills() -> Option<u64> {
 }
 
 /// Returns a path to the program of this process: to this very version, even if its file has been
-/// replaced or removed.
-pub fn own_program() -> &'static Path {
-    Path::new("/proc/self/exe")
+/// replaced or removed. Without `/proc`, that cannot be promised.
+pub fn own_program() -> PathBuf {
+    let link = Path::new("/proc/self/exe");
+    if link.symlink_metadata().is_ok() {
+        return link.to_owned();
+    }
+    program_path().unwrap_or_else(|_| link.to_owned())
+}
+
+/// Returns the absolute path of the program of this process. Without `/proc`, as in a chroot, it is found by the name
+/// under which the process was started.
+///
+/// # Errors
+/// Neither tells.
+pub fn program_path() -> io::Result<PathBuf> {
+    std::env::current_exe().or_else(|error| {
+        let name = std::env::args_os().next().unwrap_or_default();
+        let found = which::which(name).map_err(|_| error)?;
+        std::path::absolute(found)
+    })
 }
 
 #[cfg(test)]

@@ -127,6 +127,11 @@ impl ProcessError {
         }
     }
 
+    /// Whether the system is short of a resource, such as processes. That says nothing about the command.
+    pub fn is_shortage(&self) -> bool {
+        matches!(self, Self::Spawn { source, .. } | Self::Follow { source, .. } if is_shortage(source))
+    }
+
     /// Whether another machine may be able to start a test of the tree at `root` that this one cannot. That is assumed unless
     /// the cause is something that the client has sent.
     pub fn is_machines_fault(&self, root: &Path) -> bool {

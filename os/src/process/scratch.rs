@@ -59,7 +59,10 @@ pub fn remove(dir: &Path) {
         Err(error) => Err(error),
     };
     if let Err(error) = removed
-        && error.kind() != io::ErrorKind::NotFound
+        && !matches!(
+            error.kind(),
+            io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
+        )
     {
         log::warn!("cannot remove {}: {error}", dir.display());
     }

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use flotilla_messages::{Arg, Checks, ExitRule, Expectation, Judge, Program, TestCase};
+use flotilla_messages::judge::{UBSAN_OPTIONS, halting_ubsan_options};
+use flotilla_messages::{Arg, Checks, CrashRule, ExitRule, Expectation, Judge, Program, TestCase};
 
 use super::config::CustomKind;
 use super::find::{CustomTest, RUN_DISABLED, is_disabled};
@@ -114,8 +115,7 @@ impl CustomPrepared {
             prepared.exit_code = found.exit_code;
         }
         if config.judge.test262 {
-            // The frontmatter is read with the quirks of V8's reader.
-            let fields = frontmatter::read(&source, Quirks::V8)
+            let fields = frontmatter::read(&source, Quirks::CUSTOM)
                 .map_err(|error| named(error.sentence().into()))?;
             prepared.negative = fields.negative.is_some();
             prepared.exception = fields.negative.and_then(|negative| negative.kind);
@@ -230,6 +230,7 @@ impl PreparedTest for CustomPrepared {
         skip.exit_code = skip.exit_code.filter(|code| exit != ExitRule::Code(*code));
         let mut checks = Checks {
             exit,
+            crashes: judge.crashes.unwrap_or(context.run.rules.crashes),
             compare: judge.expected.as_ref().map(|(_, compare)| *compare),
             stdout: judge.stdout.clone(),
             stderr: judge.stderr.clone(),
@@ -241,12 +242,18 @@ impl PreparedTest for CustomPrepared {
         if matches!(config.kind, CustomKind::GoogleTest { .. }) {
             checks = flotilla_judge::with_google_test(checks, &context.name.name);
         }
+        let mut env = self.env.clone();
+        if checks.crashes != CrashRule::V8
+            && let Some(options) = env.get_mut(UBSAN_OPTIONS)
+        {
+            *options = halting_ubsan_options(Some(options));
+        }
         let expectation = self.expectation(&context);
         let random_seed = config.command.has(Hole::Seed).then_some(values.seed);
         let case = context.into_case(program, args, patience, Judge::Checks(checks), expectation);
         Ok(TestCase {
             timeout: config.timeout.unwrap_or(case.timeout),
-            env: self.env.clone(),
+            env,
             unset_env: config.unset_env.clone(),
             expected_file,
             reason_patterns: judge.reasons.clone(),

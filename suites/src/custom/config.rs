@@ -5,10 +5,12 @@ use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
 use flotilla_judge::{matches_anything, pattern_problem};
-use flotilla_messages::{Compare, ExitRule, Patterns, SkipRule, Stream};
+use flotilla_messages::{Compare, CrashRule, ExitRule, Patterns, SkipRule, Stream};
 use toml::Spanned;
 
-use super::keys::{RawCompare, RawExit, RawJudge, RawKind, RawLeak, RawStream, SuiteToml};
+use super::keys::{
+    RawAbort, RawCompare, RawExit, RawJudge, RawKind, RawLeak, RawStream, SuiteToml,
+};
 use super::patterns::FilePatterns;
 use super::template::{Allowed, Hole, Template};
 use crate::expectations::table::{Expect, OneOrMany, place_in, seconds, toml_problem};
@@ -81,6 +83,8 @@ pub enum CustomKind {
 pub struct JudgeConfig {
     /// How the process must end.
     pub exit: ExitRule,
+    /// Which ends are crashes; `None` for the rule of the tree.
+    pub crashes: Option<CrashRule>,
     /// The path of the file that a stream is compared with, and how it is compared.
     pub expected: Option<(Template, Compare)>,
     /// Patterns that standard output must and must not match.
@@ -409,8 +413,13 @@ fn judge(text: &str, raw: RawJudge, holes: Allowed) -> Result<JudgeConfig, Probl
         .skip_exit_code
         .map(|code| skip_exit_code(&code, exit))
         .transpose()?;
+    let crashes = raw.abort.map(|abort| match abort {
+        RawAbort::Crash => CrashRule::Strict,
+        RawAbort::Fail => CrashRule::AbortFails,
+    });
     Ok(JudgeConfig {
         exit,
+        crashes,
         expected,
         stdout: patterns(&raw.stdout, &raw.stdout_not)?,
         stderr: patterns(&raw.stderr, &raw.stderr_not)?,

@@ -107,9 +107,13 @@ pub enum RawKind {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct RawJudge {
-    /// The exit code of passing tests: a number, `failure` (any but 0) or `any` [default: 0].
+    /// The exit code of passing tests: a number, `failure` (any but 0), `abort` or `any` [default: 0].
     #[cfg_attr(test, schemars(with = "RawExit"))]
     pub exit_code: Option<RawExit>,
+    /// What an abort is: a crash, or the way in which the engine fails [default: crash, except in the trees of V8 and
+    /// Node.js].
+    #[cfg_attr(test, schemars(with = "RawAbort"))]
+    pub abort: Option<RawAbort>,
     /// The file with the expected output, such as `{dir}/{name}.out`.
     #[cfg_attr(test, schemars(with = "String"))]
     pub expected: Option<Spanned<String>>,
@@ -153,7 +157,9 @@ impl<'de> Deserialize<'de> for RawExit {
             type Value = ExitRule;
 
             fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                f.write_str("an exit code from 0 to 255, \"failure\" (any but 0) or \"any\"")
+                f.write_str(
+                    "an exit code from 0 to 255, \"failure\" (any but 0), \"abort\" or \"any\"",
+                )
             }
 
             fn visit_i64<E: serde::de::Error>(self, code: i64) -> Result<ExitRule, E> {
@@ -164,6 +170,7 @@ impl<'de> Deserialize<'de> for RawExit {
             fn visit_str<E: serde::de::Error>(self, word: &str) -> Result<ExitRule, E> {
                 match word {
                     "failure" => Ok(ExitRule::Failure),
+                    "abort" => Ok(ExitRule::Abort),
                     "any" => Ok(ExitRule::Any),
                     _ => Err(E::invalid_value(serde::de::Unexpected::Str(word), &self)),
                 }
@@ -182,9 +189,20 @@ impl schemars::JsonSchema for RawExit {
     fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
         schemars::json_schema!({ "anyOf": [
             { "type": "integer", "minimum": 0, "maximum": 255 },
-            { "enum": ["failure", "any"] },
+            { "enum": ["failure", "abort", "any"] },
         ]})
     }
+}
+
+/// What it means if a test aborts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum RawAbort {
+    /// The engine has crashed.
+    Crash,
+    /// The test has failed, as with an exit code. With the report of a sanitizer or of an assertion, it is still a crash.
+    Fail,
 }
 
 /// How a stream is compared with a file.

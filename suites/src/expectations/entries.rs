@@ -167,6 +167,8 @@ pub struct EntryFile {
     pub in_test262: bool,
     /// True if it is a plain list.
     pub plain: bool,
+    /// True if it is in the format of an engine's own runner.
+    pub is_imported: bool,
     /// True if a star is special only at a name's end, and no other character is special, as in V8's own files.
     pub literal: bool,
     /// The file's entries, in the file's order.
@@ -175,6 +177,8 @@ pub struct EntryFile {
     pub has_bare_directories: bool,
     /// The features of test262 whose tests it skips.
     pub features: SkippedFeatures,
+    /// Features of test262, each with a flag that its tests get.
+    pub feature_flags: Vec<(String, String)>,
     /// The entry for tests that no other entry matches.
     pub unlisted: Option<Entry>,
     /// Warnings for the user, each with its file and line.
@@ -211,10 +215,12 @@ impl EntryFile {
             naming,
             in_test262: false,
             plain: false,
+            is_imported: false,
             literal: false,
             entries: Vec::new(),
             has_bare_directories: false,
             features: SkippedFeatures::default(),
+            feature_flags: Vec::new(),
             unlisted: None,
             warnings: Vec::new(),
         }

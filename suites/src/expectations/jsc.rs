@@ -9,8 +9,6 @@ use crate::syntax::python::{Diagnostic, Problem};
 
 /// The runner's exit code for a shell that a signal ended is this plus the signal's number.
 const SIGNALS: u32 = 128;
-/// The exit code for SIGABRT, which counts as an ordinary failure here, as in V8's runners.
-const ABORTED: u32 = SIGNALS + 6;
 /// The exit code for a shell that could not run the test or exceeded the time limit.
 const NOT_RUN: u32 = 1;
 
@@ -65,7 +63,7 @@ pub fn read(path: &Path, text: &str, naming: Naming) -> Result<EntryFile, Diagno
 fn outcomes(result: &str) -> Outcomes {
     match result.parse() {
         Ok(NOT_RUN) => Outcomes::FAIL | Outcomes::TIMEOUT,
-        Ok(code) if code > SIGNALS && code != ABORTED => Outcomes::CRASH,
+        Ok(code) if code > SIGNALS => Outcomes::CRASH,
         _ => Outcomes::FAIL,
     }
 }
@@ -96,7 +94,7 @@ mod tests {
             [
                 "4 test/a.js FAIL Some(Sloppy)",
                 "5 test/a.js CRASH Some(Strict)",
-                "7 test/b.js FAIL None",
+                "7 test/b.js CRASH None",
                 "9 test/c.js FAIL Some(Sloppy)",
                 "11 test/d.js FAIL, TIMEOUT None",
             ]

@@ -119,6 +119,28 @@ impl Expectations {
         })
     }
 
+    /// Whether any layer gives flags to tests by their features.
+    pub fn has_feature_flags(&self) -> bool {
+        self.layers
+            .iter()
+            .any(|layer| !layer.file().feature_flags.is_empty())
+    }
+
+    /// Returns the flags that layers give to a test with these features.
+    pub fn feature_flags(&self, features: &[String]) -> Vec<String> {
+        let mut flags = Vec::new();
+        for (feature, flag) in self
+            .layers
+            .iter()
+            .flat_map(|layer| &layer.file().feature_flags)
+        {
+            if features.contains(feature) && !flags.contains(flag) {
+                flags.push(flag.clone());
+            }
+        }
+        flags
+    }
+
     /// Returns the flags for a test in one variant, or without a variant (`None`).
     pub fn flags(&self, test: Subject<'_>, variant: Option<usize>, strict: bool) -> Vec<String> {
         let mut flags = self.own.flags(test.name, variant);

@@ -19,6 +19,7 @@ pub mod deno;
 pub mod entries;
 pub mod file;
 pub mod jsc;
+mod jsc_config;
 pub mod layers;
 pub mod lines;
 pub mod outcomes;
@@ -63,7 +64,7 @@ fn form(path: &Path, text: &str) -> Form {
     for line in text.lines().map(str::trim_end) {
         match line {
             "[features]" | "[exclude]" => return Form::QuickJsSkips,
-            "skip:" => return Form::JscSkips,
+            "skip:" | "flags:" => return Form::JscSkips,
             "[ignored]" => return Form::BoaSkips,
             _ if line.contains("skip_list\":") => return Form::HermesSkips,
             _ => {}
@@ -152,7 +153,7 @@ pub(crate) fn read_given(
         Form::Deno => deno::read(path, text),
         Form::Jsc => jsc::read(path, text, naming),
         Form::QuickJsSkips => Ok(skips::quickjs(path, text)),
-        Form::JscSkips => skips::jsc(path, text).map_err(located),
+        Form::JscSkips => jsc_config::read(path, text).map_err(located),
         Form::BoaSkips => skips::boa(path, text).map_err(located),
         Form::HermesSkips => skips::hermes(path, text).map_err(located),
     };

@@ -1,16 +1,18 @@
 //! The files in which engines list what they skip of test262, by path and by feature.
 //!
-//! Each reader follows the engine's own runner. The other settings in these files are not read.
+//! Each reader follows the engine's own runner. A warning names the keys that it does not read.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use flotilla_messages::System;
 use flotilla_messages::nearest::{hint, nearest};
 use jsonc_parser::ast::Value;
 use jsonc_parser::common::Ranged;
 use jsonc_parser::{CollectOptions, ParseOptions, parse_to_ast};
 use serde::Deserialize;
 use toml::Spanned;
+use toml::de::DeTable;
 
 use super::entries::{Entry, EntryFile, Naming};
 use super::outcomes::Outcomes;
@@ -45,12 +47,9 @@ impl SkippedFeatures {
 
     /// Returns a warning for each entry of a plain list that matches none of the `known` features.
     pub fn misspelt(&self, path: &Path, known: &[&str]) -> Vec<String> {
-        // Other lists outlive features, and are not ours to mend.
-        let is_own = self.all_but.is_none() && super::may_be_plain_list(path) && !known.is_empty();
-        let unknown = self
-            .rules
-            .iter()
-            .filter(|(glob, _)| is_own && !known.iter().any(|feature| glob.matches(feature)));
+        let unknown = self.rules.iter().filter(|(glob, _)| {
+            !known.is_empty() && !known.iter().any(|feature| glob.matches(feature))
+        });
         let warning = |(_, entry): &(Glob, Entry)| {
             let name = entry.text.trim_start_matches("feature:");
             format!(
@@ -78,8 +77,29 @@ pub fn feature_entry(feature: &str, line: usize) -> Entry {
     Entry::new(format!("feature:{feature}"), line, Outcomes::SKIP)
 }
 
+/// Returns a file without entries, for the list of an engine's own runner.
+pub(super) fn imported(path: &Path) -> EntryFile {
+    EntryFile {
+        is_imported: true,
+        ..EntryFile::new(path, Naming::Across)
+    }
+}
+
+/// Adds the warning that names the keys of a file which have no effect here, if it has any. Each comes with its line.
+pub(super) fn warn_of_unread(file: &mut EntryFile, keys: &[(String, usize)]) {
+    let Some((_, line)) = keys.first() else {
+        return;
+    };
+    let names: BTreeSet<String> = keys.iter().map(|(key, _)| format!("'{key}'")).collect();
+    let verb = if names.len() == 1 { "is" } else { "are" };
+    let names = Vec::from_iter(names).join(", ");
+    let place = file.path.display();
+    file.warnings
+        .push(format!("{place}:{line}: {names} {verb} not read"));
+}
+
 /// Returns the entry that skips the tests whose paths contain a text.
-fn part_entry(part: &str, line: usize) -> Entry {
+pub(super) fn part_entry(part: &str, line: usize) -> Entry {
     let is_start = part.starts_with("test/") || part.starts_with("test262/test/");
     let pattern = match (is_start, part.strip_suffix(".js")) {
         (true, Some(_)) => part.to_owned(),
@@ -98,12 +118,13 @@ pub fn line_finder(text: &str) -> impl Fn(usize) -> usize + use<> {
 
 /// Reads QuickJS's `test262.conf` (`run-test262.c` of QuickJS and quickjs-ng: `load_config`).
 pub fn quickjs(path: &Path, text: &str) -> EntryFile {
-    let mut file = EntryFile::new(path, Naming::Across);
+    let mut file = imported(path);
     let mut section = "";
     let mut tests_dir = "test262/test";
     let mut running = BTreeSet::new();
     let mut features_line = None;
     let mut included = Vec::new();
+    let mut unread = Vec::new();
     for (number, line) in (1..).zip(text.lines()) {
         // Only whole lines are comments. So `Atomics=!tcc # why` in quickjs-ng's file skips Atomics, as it does there.
         let line = line.trim();
@@ -120,10 +141,12 @@ pub fn quickjs(path: &Path, text: &str) -> EntryFile {
                 }
             }
             ("[config]", "testdir", dir) => tests_dir = dir,
-            ("[config]", "excludefile" | "harnessexclude" | "features" | "skip-features", _) => {
-                file.warnings
-                    .push(format!("{}:{number}: '{key}' is not read", path.display()));
-            }
+            // These say what is done here anyway, or concern only the output of QuickJS's runner.
+            ("[config]", "nostrict" | "strict" | "async" | "module", "yes")
+            | ("[config]", "style", "new")
+            | ("[config]", "mode", "all" | "both")
+            | ("[config]", "harnessdir" | "verbose" | "errorfile" | "reportfile", _) => {}
+            ("[config]", key, _) => unread.push((key.to_owned(), number)),
             // quickjs-ng runs the second kind unless it was compiled by tcc.
             ("[features]", feature, "yes" | "!tcc") => {
                 running.insert(feature.to_owned());
@@ -144,9 +167,10 @@ pub fn quickjs(path: &Path, text: &str) -> EntryFile {
                         .push(Entry::new(format!("test/{name}"), number, Outcomes::SKIP));
                 }
             }
-            _ => {}
+            _ => unread.push((section.to_owned(), number)),
         }
     }
+    warn_of_unread(&mut file, &unread);
     // Among directories, the most specific line wins.
     for entry in file
         .entries
@@ -166,42 +190,6 @@ pub fn quickjs(path: &Path, text: &str) -> EntryFile {
     file
 }
 
-/// Reads JavaScriptCore's `config.yaml` (WebKit `Tools/Scripts/test262/Runner.pm`: `shouldSkip`). It has only lists
-/// with one item on a line.
-///
-/// # Errors
-/// A line below `skip` in any other form.
-pub fn jsc(path: &Path, text: &str) -> Result<EntryFile, Problem> {
-    let mut file = EntryFile::new(path, Naming::Across);
-    let mut is_in_skip = false;
-    let mut list = "";
-    for (number, line) in (1..).zip(text.lines()) {
-        let content = line.split('#').next().unwrap_or_default().trim();
-        let item = content
-            .strip_prefix("- ")
-            .map(|item| item.trim().trim_matches(['\'', '"']));
-        match (list, item) {
-            _ if content.is_empty() => {}
-            _ if !line.starts_with([' ', '\t']) => is_in_skip = content == "skip:",
-            _ if !is_in_skip => {}
-            (_, None) if content.ends_with(':') => list = content,
-            (_, None) if content.ends_with(": []") => {}
-            ("features:", Some(feature)) => {
-                file.features.add(feature, feature_entry(feature, number));
-            }
-            ("paths:" | "files:", Some(part)) => file.entries.push(part_entry(part, number)),
-            _ => {
-                let at = content.as_ptr() as usize - text.as_ptr() as usize;
-                return Err(Problem::new(
-                    at,
-                    "expected `- NAME`, below `features:`, `paths:` or `files:`",
-                ));
-            }
-        }
-    }
-    Ok(file)
-}
-
 /// Reads Boa's `test262_config.toml` (`tests/tester/src/main.rs`: `Ignored`).
 ///
 /// # Errors
@@ -216,12 +204,11 @@ pub fn boa(path: &Path, text: &str) -> Result<EntryFile, Problem> {
     struct Ignored {
         features: Vec<Spanned<String>>,
         tests: Vec<Spanned<String>>,
-        flags: Vec<Spanned<String>>,
     }
 
     let BoaConfig { ignored } = toml::from_str(text).map_err(|error| toml_problem(&error))?;
     let line_of = line_finder(text);
-    let mut file = EntryFile::new(path, Naming::Across);
+    let mut file = imported(path);
     for feature in &ignored.features {
         let entry = feature_entry(feature.get_ref(), line_of(feature.span().start));
         file.features.add(feature.get_ref(), entry.clone());
@@ -232,11 +219,25 @@ pub fn boa(path: &Path, text: &str) -> Result<EntryFile, Problem> {
         file.entries
             .push(part_entry(test.get_ref(), line_of(test.span().start)));
     }
-    if let Some(flag) = ignored.flags.first() {
-        let line = line_of(flag.span().start);
-        file.warnings
-            .push(format!("{}:{line}: 'flags' is not read", path.display()));
+    let all = DeTable::parse(text).map_err(|error| toml_problem(&error))?;
+    let mut unread = Vec::new();
+    for (key, value) in all.get_ref() {
+        match value.get_ref().as_table() {
+            Some(ignored) if key.get_ref() == "ignored" => unread.extend(ignored),
+            _ => unread.push((key, value)),
+        }
     }
+    let mut keys = Vec::new();
+    for (key, value) in unread {
+        let is_empty = value
+            .get_ref()
+            .as_array()
+            .is_some_and(|list| list.is_empty());
+        if !is_empty && !["features", "tests"].contains(&&**key.get_ref()) {
+            keys.push((key.get_ref().to_string(), line_of(key.span().start)));
+        }
+    }
+    warn_of_unread(&mut file, &keys);
     Ok(file)
 }
 
@@ -247,6 +248,10 @@ const HERMES_PATHS: [&str; 4] = [
     "permanent_skip_list",
     "intl_tests",
 ];
+/// The lists of paths that it skips on one system, by Python's `sys.platform`.
+const HERMES_PLATFORMS: &str = "platform_skip_list";
+/// The directories of its other suites.
+const HERMES_SUITES: [&str; 4] = ["mjsunit/", "esprima/", "flow/", "CVEs/"];
 /// The lists of features that it skips.
 const HERMES_FEATURES: [&str; 2] = ["unsupported_features", "permanent_unsupported_features"];
 
@@ -260,19 +265,40 @@ pub fn hermes(path: &Path, text: &str) -> Result<EntryFile, Problem> {
     let all = parsed.value.as_ref().and_then(Value::as_object);
     let all = all.ok_or_else(|| Problem::new(0, "expected an object"))?;
     let line_of = line_finder(text);
-    let mut file = EntryFile::new(path, Naming::Across);
+    let mut file = imported(path);
+    let platform = match System::HOST {
+        System::Linux => "linux",
+        System::Windows => "win32",
+        _ => "darwin",
+    };
+    let mut unread = Vec::new();
     for list in &all.properties {
-        for item in strings(&list.value) {
-            let line = line_of(item.start());
-            let name = &*item.value;
-            if HERMES_PATHS.contains(&list.name.as_str()) && name.starts_with("test262/") {
-                file.entries.push(part_entry(name, line));
-            } else if HERMES_FEATURES.contains(&list.name.as_str()) {
-                file.features
-                    .add(&format!("*{name}*"), feature_entry(name, line));
+        let key = list.name.as_str();
+        let mut paths = Vec::new();
+        if HERMES_PATHS.contains(&key) {
+            paths = strings(&list.value);
+        } else if key == HERMES_PLATFORMS {
+            let own = list.value.as_object().and_then(|lists| lists.get(platform));
+            paths.extend(own.into_iter().flat_map(|own| strings(&own.value)));
+        } else if HERMES_FEATURES.contains(&key) {
+            for feature in strings(&list.value) {
+                let entry = feature_entry(&feature.value, line_of(feature.start()));
+                file.features.add(&format!("*{}*", feature.value), entry);
+            }
+        } else {
+            unread.push((key.to_owned(), line_of(list.start())));
+        }
+        for path in paths {
+            if !HERMES_SUITES
+                .iter()
+                .any(|suite| path.value.starts_with(suite))
+            {
+                file.entries
+                    .push(part_entry(&path.value, line_of(path.start())));
             }
         }
     }
+    warn_of_unread(&mut file, &unread);
     Ok(file)
 }
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::case::normalize;
 use flotilla_messages::nearest::nearest;
-use flotilla_messages::{Arg, Program, System};
+use flotilla_messages::{Arg, CrashRule, Program, System};
 use flotilla_os::ReadRoot;
 
 use crate::expectations::{Syntax, Variables, Vocabulary};
@@ -171,6 +171,8 @@ pub struct TreeRules {
     pub timeout: f64,
     /// The factor for the time limit of slow tests.
     pub slow_factor: f64,
+    /// Which ends of the tests of custom suites are crashes.
+    pub crashes: CrashRule,
     /// How tests are divided among shards.
     pub sharding: Sharding,
     /// The words of status files.
@@ -204,6 +206,7 @@ impl TreeRules {
             shell,
             timeout,
             slow_factor: 4.0,
+            crashes: CrashRule::Strict,
             sharding: Sharding::Hash,
             vocabulary: Vocabulary::Modern,
             syntax: Syntax::Python,

@@ -119,9 +119,9 @@ pub trait SuiteKind: fmt::Debug + Send + Sync {
         None
     }
 
-    /// Returns a test that shows whether the engine can run any of the tests, if that may be in doubt.
-    fn trial(&self) -> Option<Trial> {
-        None
+    /// Returns the tests that the engine must get right on each machine before its verdicts count.
+    fn trials(&self) -> Vec<Trial> {
+        Vec::new()
     }
 
     /// Returns why the file of this name is not among the tests, if there is such a file.

@@ -450,7 +450,7 @@ impl ListError {
 pub enum HostError {
     /// The host of this name cannot run tests warm.
     #[error(
-        "cannot use --warm: the host {0} has no section [warm]; d8, node and sm have one, and the built-in shell needs none"
+        "cannot use --warm: the host {0} has no section [warm]; bun, d8, deno, node and sm have one, and the built-in shell needs none"
     )]
     Cold(String),
     /// No host can be made for the shell.
@@ -517,11 +517,30 @@ pub enum ProbeError {
          it must run the file that it gets as its argument, and not read its program from standard input"
     )]
     Silent(String),
+    /// The shell aborts after an uncaught exception.
+    #[error(
+        "it aborts after an uncaught exception; if it is meant to, 'runner host init' writes a host file that says so"
+    )]
+    Aborts,
     /// The shell ends well whatever happens.
     #[error(
         "it exits with 0 after {0}, so that every test would pass; it must exit with another code"
     )]
     AlwaysSucceeds(&'static str),
+}
+
+impl OpenError {
+    /// Whether a probe has found that a program does not run JavaScript at all.
+    pub fn is_no_engine(&self) -> bool {
+        use ProbeError::{Fails, Hangs, Silent, Start};
+        matches!(
+            self,
+            Self::Host(HostError::Probe {
+                source: Start(_) | Hangs(_) | Fails(..) | Silent(_),
+                ..
+            })
+        )
+    }
 }
 
 /// The reason why the tree's own runner cannot say what it would run.

@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
+use flotilla_messages::CrashRule;
 use flotilla_messages::System;
 use flotilla_os::ReadRoot;
 
@@ -288,6 +289,7 @@ pub fn facts(options: Options) -> Result<RunFacts, OpenError> {
     });
     let rules = TreeRules {
         vocabulary: Vocabulary::Classic,
+        crashes: CrashRule::V8,
         sharding: Sharding::Files,
         has_product: release.is_some(),
         ..TreeRules::new(NODE, TIMEOUT)

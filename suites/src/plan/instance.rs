@@ -148,6 +148,18 @@ impl<'a> Instance<'a> {
         }
     }
 
+    /// Returns the flags that the expectations give to the instance.
+    fn status_flags(self) -> Vec<String> {
+        let Self { test, key, .. } = self;
+        let status = &test.suite.status;
+        let mut flags = status.flags(test.subject(), key.variant, key.strict);
+        if status.has_feature_flags() {
+            let of_features = test.ask(|source| status.feature_flags(source.features()));
+            flags.extend(of_features.unwrap_or_default());
+        }
+        flags
+    }
+
     fn settings(self) -> TestSettings {
         self.test
             .suite
@@ -443,11 +455,7 @@ impl<'a> Instance<'a> {
             name: self.name(),
             id: self.stable_id(),
             variant_flags: self.variant_flags(),
-            status_flags: test.suite.status.flags(
-                test.subject(),
-                self.key.variant,
-                self.key.strict,
-            ),
+            status_flags: self.status_flags(),
             outcomes: self.outcomes,
             slow: test.tree.is_slow(self.outcomes),
             strict: self.key.strict,

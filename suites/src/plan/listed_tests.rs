@@ -37,6 +37,8 @@ pub struct ListedTest {
 pub struct ListedEntry {
     /// The entry's line, from 1.
     pub line: usize,
+    /// The test or the pattern on that line.
+    pub text: String,
     /// The variants and modes of the test that it covers.
     pub parts: BTreeSet<TestPart>,
     /// Whether it is about this test alone.
@@ -127,6 +129,7 @@ impl ListedEntry {
         let covers = |part: &&TestPart| entry.covers(&part.variant, part.strict);
         Self {
             line: entry.line,
+            text: entry.text.clone(),
             parts: of_test.iter().filter(covers).cloned().collect(),
             names_test: !entry.is_pattern() && (!has_twin || entry.extension().is_some()),
             names_variant: entry.variant_name.is_some(),

@@ -11,7 +11,7 @@ use super::kinds::{Kinds, SUITE_FILE};
 use super::narrow::Narrowing;
 use super::test::{Cache, Skipped};
 use super::tree::{Gaps, Suite, Tree};
-use super::unused::file_warnings;
+use super::unused::{file_warnings, other_suites};
 use crate::expectations::entries::Layer;
 use crate::expectations::{EntryFile, Expectations, Reading};
 use crate::expectations::{Purpose, read_given};
@@ -89,8 +89,15 @@ impl Tree {
             mut not_understood,
             mut gaps,
         } = notes;
+        // Somebody who picks single tests knows that others do not run.
+        let are_suites_whole = selectors
+            .iter()
+            .all(|selector| selector.pattern == Pattern::All);
         for file in &given {
             warnings.extend(file_warnings(file, &suites, &directories));
+            if are_suites_whole {
+                warnings.extend(other_suites(file, &suites, &known));
+            }
         }
         for suite in &suites {
             not_understood.extend_from_slice(suite.status.own().not_understood());
@@ -317,7 +324,8 @@ fn expectations(
             reading,
             purpose,
         )?;
-        if !file.features.is_empty() {
+        // Other lists outlive features, and are not ours to mend.
+        if !file.is_imported && !file.features.is_empty() {
             let features = run
                 .root()
                 .text(

@@ -11,7 +11,8 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use flotilla_messages::{
-    CaseId, Cases, Entry, Labels, Program, SkippedTest, TestCase, TestName, Trial, Unrunnable,
+    CaseId, Cases, CrashRule, Entry, Labels, Program, SkippedTest, TestCase, TestName, Trial,
+    Unrunnable, history_key,
 };
 
 use super::description::Description;
@@ -22,6 +23,15 @@ use super::tree::{Gaps, Suite, Tree};
 use crate::files::select::Unmatched;
 use crate::kind::{Bound, Conventions, Scoring};
 use crate::kit::error::{EngineError, OpenError, ReadError};
+
+/// How the environment of all tests of a run differs from the caller's.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct EnvironmentRules {
+    /// Whether they get the caller's LANG; see [`Tree::keeps_lang`].
+    pub keeps_lang: bool,
+    /// Whether UndefinedBehaviorSanitizer ends a process at its first report.
+    pub halts_ubsan: bool,
+}
 
 /// The number of listed tests after which endless repeats start no further round. Each listed test takes forty bytes
 /// until the run ends.
@@ -350,10 +360,10 @@ impl Products {
         self.trees().try_for_each(Tree::check_engines)
     }
 
-    /// Returns a test for each engine that may be unable to run any test of its suite.
+    /// Returns the tests that engines must get right before their verdicts count.
     pub fn trials(&self) -> Vec<Trial> {
         self.suites()
-            .filter_map(|suite| suite.kind.trial())
+            .flat_map(|suite| suite.kind.trials())
             .collect()
     }
 
@@ -369,9 +379,26 @@ impl Products {
         Ok(all)
     }
 
-    /// True if all tests get the caller's LANG; see [`Tree::keeps_lang`].
-    pub fn keeps_lang(&self) -> bool {
-        self.trees().all(Tree::keeps_lang)
+    /// Returns how the environment of tests differs from the caller's.
+    pub fn environment_rules(&self) -> EnvironmentRules {
+        let is_strict = |tree: &Tree| tree.run.rules.crashes != CrashRule::V8;
+        EnvironmentRules {
+            keeps_lang: self.trees().all(Tree::keeps_lang),
+            halts_ubsan: self.trees().all(is_strict),
+        }
+    }
+
+    /// Returns the number and a digest of the tests that the shards divide among them, as text. All shards of a run must
+    /// have the same, or else some test may be in none. Reads the sources of test262's tests.
+    pub fn divided_tests(&self) -> String {
+        let mut count = 0;
+        // A sum does not depend on the order in which a file system lists the tests.
+        let mut digest = 0_u64;
+        for id in self.trees().flat_map(Tree::divided_ids) {
+            count += 1;
+            digest = digest.wrapping_add(history_key(&id));
+        }
+        format!("{count} tests, digest {digest:016x}")
     }
 
     /// Returns whether the run follows one of the habits of the tree's own runner.

@@ -30,6 +30,14 @@ impl Instance<'_> {
     }
 }
 
+impl Tree {
+    /// Returns the ids of the instances that are divided among the shards.
+    pub(super) fn divided_ids(&self) -> impl Iterator<Item = String> {
+        let instances = self.tests().filter_map(Test::to_divide).flatten();
+        instances.map(Instance::id_up_to_variant)
+    }
+}
+
 impl<'a> Test<'a> {
     /// Returns the instances that are divided among the shards; `None` if the test is left out before variants.
     ///

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::tree::{Suite, Tree};
 use crate::expectations::entries::{Layer, matches_nothing};
-use crate::expectations::{Entry, EntryFile, StatusFile};
+use crate::expectations::{Entry, EntryFile, Outcomes, StatusFile};
 
 /// A file with fewer entries than this for the selected suites is never taken for one of another format or tree.
 const MIN_ENTRIES: usize = 10;
@@ -57,6 +57,31 @@ pub fn file_warnings(
         ));
     }
     warnings
+}
+
+/// Returns the line that names the `known` suites of which a list expects something, although they are not among those
+/// of the run. Otherwise the list would look as if all of its tests were watched.
+pub fn other_suites(file: &EntryFile, suites: &[Suite], known: &[String]) -> Option<String> {
+    let is_in_run = |name: &str| suites.iter().any(|suite| suite.name == name);
+    let mut names = BTreeSet::new();
+    for entry in &file.entries {
+        let is_about = |suite: &str| file.within(suite, entry).is_some();
+        if entry.outcomes.has(Outcomes::SKIP) || suites.iter().any(|suite| is_about(&suite.name)) {
+            continue;
+        }
+        let others = known
+            .iter()
+            .filter(|name| !is_in_run(name) && is_about(name));
+        names.extend(others.map(String::as_str));
+    }
+    if names.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "{} also names tests of suites that are not in this run: {}",
+        file.path.display(),
+        Vec::from_iter(names).join(" ")
+    ))
 }
 
 /// Returns for each entry whether it is about a suite that exists but is not selected. That suite may well have the test.

@@ -10,3 +10,4 @@ pub mod frontmatter;
 pub mod glob;
 pub mod python;
 pub mod shlex;
+pub mod yaml;

@@ -10,9 +10,10 @@ use flotilla_os::{PathExt, ReadRoot};
 use super::TIMEOUT;
 use super::choice::imports;
 use super::frontmatter::Frontmatter;
-use super::host::Host;
+use super::host::{Goal, Host};
+use super::marks::Marks;
 use super::suite::Test262Suite;
-use super::template::{Filling, has_harness};
+use super::template::{Piece, has_piece};
 use crate::kind::{CaseContext, PreparedTest, SkippedByHost, Strictness, TestError};
 use crate::kit::cause::Cause;
 use crate::syntax::frontmatter::{FrontmatterError, IncludeError};
@@ -129,6 +130,19 @@ impl TestSource {
         }
     }
 
+    /// Returns how the test shows how far it has got, if `file` has the pieces of its compiled file.
+    fn marks(&self, goal: &Goal, file: &[Piece]) -> Marks {
+        let in_own_file = goal.harness().unwrap_or_default();
+        let has_harness = has_piece(file, Piece::Harness) || has_piece(in_own_file, Piece::Harness);
+        let is_marked = self.matter.needs_end_mark() && has_piece(file, Piece::Mark);
+        match (is_marked, has_harness) {
+            (true, true) => Marks::End,
+            (true, false) => Marks::BareEnd,
+            (false, true) if self.matter.negative.is_some() => Marks::HarnessLoaded,
+            (false, _) => Marks::None,
+        }
+    }
+
     /// Returns one half on this host, or `None` if the host cannot run such tests.
     ///
     /// # Errors
@@ -144,28 +158,21 @@ impl TestSource {
         };
         let negative = self.matter.negative.as_ref();
         let file = goal.file(negative.is_some_and(|negative| negative.phase == Phase::Parse));
-        // A negative test passes by ending with an error. If the harness itself failed with that
-        // error, the test would pass without having run. So the harness prints a mark when it has
-        // been evaluated, which the judge looks for.
-        let harness_reports =
-            negative.is_some() && (has_harness(&file) || goal.harness().is_some_and(has_harness));
+        let marks = self.marks(&goal, &file);
         let harness = self.harness()?;
         if !harness.is_empty() {
             self.check_links(root)?;
         }
-        let filling = Filling {
-            harness_reports,
-            ..host.filling(strict, &harness, &self.file)
-        };
+        let filling = host.filling(strict, &harness, marks, &self.file);
         let beside = if self.imports && goal.imports_beside {
             imports(root, &self.file)
         } else {
             Vec::new()
         };
-        let report = match harness_reports {
-            false => HarnessReport::Silent,
-            true if goal.is_one_program() => HarnessReport::Joined,
-            true => HarnessReport::Apart,
+        let report = match marks {
+            Marks::HarnessLoaded if goal.is_one_program() => HarnessReport::Joined,
+            Marks::HarnessLoaded => HarnessReport::Apart,
+            _ => HarnessReport::Silent,
         };
         Ok(Some(StrictHalf {
             args: host
@@ -182,6 +189,7 @@ impl TestSource {
                 asynchronous: self.matter.has_flag("async"),
                 uncaught: host.uncaught().clone(),
                 harness: report,
+                marks_end: matches!(marks, Marks::End | Marks::BareEnd),
             },
         }))
     }
@@ -263,7 +271,7 @@ impl Test262Prepared {
     }
 
     /// Returns how a half runs warm, if it may.
-    fn warm(&self, context: &CaseContext<'_>, judge: &Judge) -> Option<Box<WarmRun>> {
+    fn warm(&self, context: &CaseContext<'_>) -> Option<Box<WarmRun>> {
         let (warming, goal) = self
             .suite
             .run
@@ -279,13 +287,6 @@ impl Test262Prepared {
             ..
         } = &self.source;
         let host = &self.suite.host;
-        let Judge::Test262 {
-            harness: report, ..
-        } = *judge
-        else {
-            return None;
-        };
-        let harness_reports = report != HarnessReport::Silent;
         let is_special = ["async", "module", "raw"]
             .into_iter()
             .any(|flag| matter.has_flag(flag));
@@ -298,10 +299,9 @@ impl Test262Prepared {
             return None;
         }
         let harness = self.source.harness().ok()?;
-        let filling = Filling {
-            harness_reports,
-            ..host.filling(context.strict, &harness, file)
-        };
+        let pieces = goal.file(false);
+        let marks = self.source.marks(goal, &pieces);
+        let filling = host.filling(context.strict, &harness, marks, file);
         Some(Box::new(WarmRun {
             args: context
                 .run
@@ -312,7 +312,7 @@ impl Test262Prepared {
                 .map(Arg::Text)
                 .chain(goal.args(file))
                 .collect(),
-            recipe: filling.recipe(&goal.file(false), goal.harness()),
+            recipe: filling.recipe(&pieces, goal.harness()),
             tests: warming.tests,
             checked: warming.checks(&context.id, context.run.options.random_seed),
         }))
@@ -367,6 +367,7 @@ impl PreparedTest for Test262Prepared {
             .build
             .extra_flags
             .iter()
+            .chain(&context.status_flags)
             .cloned()
             .map(Arg::Text)
             .chain(half_args)
@@ -385,7 +386,7 @@ impl PreparedTest for Test262Prepared {
         }
         let expectation = context.expectation(None);
         Ok(TestCase {
-            warm: self.warm(&context, &judge),
+            warm: self.warm(&context),
             env: run.build.env.clone(),
             reason_patterns: self.suite.host.reasons.clone(),
             recipe,

@@ -17,7 +17,8 @@ impl HostCheck {
     /// Whether no verdict can be trusted if the check fails.
     pub fn is_essential(&self) -> bool {
         // A test that must not parse throws something else if it does, so the phase of its error is a refinement.
-        (self.must_fail && self.matter != PARSE) || self.title == SCRIPT.title
+        (self.must_fail && self.matter != PARSE)
+            || [SCRIPT.title, SCRIPT_END.title].contains(&self.title)
     }
 }
 
@@ -61,6 +62,11 @@ const PARSE: &str = "negative: {phase: parse, type: SyntaxError}";
 const MODULE: &str = "flags: [module]";
 
 pub const SCRIPT: HostCheck = passes("scripts, and print()", "flags: [async]", "$DONE();");
+pub const SCRIPT_END: HostCheck = passes(
+    "a script proves that it has reached its end",
+    "",
+    "assert(true);",
+);
 pub const FAILURE: HostCheck = fails("a failed assertion fails its test", "", "assert(false);");
 // Some shells print the line of an error. The comments mislead a pattern that takes the name from there.
 pub const OWN_ERROR: HostCheck = passes(
@@ -94,9 +100,16 @@ pub const MODULE_FAILURE: HostCheck = fails(
     "assert(false);",
 );
 
+pub const MODULE_END: HostCheck = passes(
+    "a module proves that it has reached its end",
+    MODULE,
+    "assert(true);",
+);
+
 /// All checks, the basic ones first.
 pub const ALL: &[HostCheck] = &[
     SCRIPT,
+    SCRIPT_END,
     FAILURE,
     fails("a syntax error fails its test", "", "var = ;"),
     OWN_ERROR,
@@ -125,6 +138,7 @@ pub const ALL: &[HostCheck] = &[
     REJECTION,
     IMPORT,
     MODULE_FAILURE,
+    MODULE_END,
     passes(
         "an error in linking modules is named",
         "flags: [module]\nnegative: {phase: resolution, type: SyntaxError}",

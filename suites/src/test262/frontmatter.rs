@@ -35,6 +35,12 @@ impl Frontmatter {
             es6id,
         })
     }
+
+    /// Whether only a mark can show that the test has reached its end. A negative test ends with its error, an
+    /// asynchronous one has a message of its own, and nothing may be added to a raw one.
+    pub fn needs_end_mark(&self) -> bool {
+        self.negative.is_none() && !self.has_flag("async") && !self.has_flag("raw")
+    }
 }
 
 /// Converts `negative` to the judge's type, which requires a type and a known phase.

@@ -6,13 +6,15 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use flotilla_messages::judge::{HARNESS_LOADED, PhaseSigns};
+use flotilla_messages::judge::PhaseSigns;
 use flotilla_messages::{Arg, Phase, Program, Trial, Uncaught};
 use serde::Deserialize;
 use toml::Spanned;
 
 use super::frontmatter::Frontmatter;
-use super::template::{Filling, GoalError, Piece, argument, filled, has_harness, pieces};
+use super::marks::Marks;
+use super::template::{Filling, GoalError, Piece, argument, filled, has_piece, pieces, with_mark};
+use crate::custom::RawAbort;
 use crate::expectations::skips::line_finder;
 use crate::kind::EMPTY;
 use crate::kit::error::HostError;
@@ -65,11 +67,13 @@ pub struct Host {
     /// `None` if raw tests run like others, with nothing else in their file.
     raw: Option<Goal>,
     pub(super) module: Option<Goal>,
+    /// How modules run that need a mark of their end, if `module` cannot print one.
+    imported_module: Option<Goal>,
     /// How ordinary tests run in a warm engine, if they can.
     pub warm: Option<Goal>,
     /// Patterns that find the reason of a failure.
     pub reasons: Vec<String>,
-    uncaught: Uncaught,
+    pub(super) uncaught: Uncaught,
     can_block: bool,
     /// The shell's flags for each feature, or flag of the frontmatter.
     flags: BTreeMap<String, Vec<String>>,
@@ -99,8 +103,10 @@ struct HostFile {
     script: Option<GoalFile>,
     raw: Option<GoalFile>,
     module: Option<GoalFile>,
+    imported_module: Option<GoalFile>,
     warm: Option<GoalFile>,
     error: Option<String>,
+    abort: Option<RawAbort>,
     reasons: Vec<String>,
     syntax_error: Option<PhaseSigns>,
     can_block: Option<bool>,
@@ -263,6 +269,9 @@ impl Host {
         host.prelude = file.prelude_text.unwrap_or(host.prelude);
         host.uncaught.pattern = file.error.unwrap_or(host.uncaught.pattern);
         host.uncaught.phases = file.syntax_error.or(host.uncaught.phases);
+        if let Some(abort) = file.abort {
+            host.uncaught.aborts = abort == RawAbort::Fail;
+        }
         host.can_block = file.can_block.unwrap_or(host.can_block);
         host.reasons.extend(file.reasons);
         host.flags.extend(file.flags);
@@ -295,14 +304,16 @@ impl Host {
         Ok(Self {
             kind: String::new(),
             prelude: String::new(),
-            script: Goal::read(script).map_err(|error| content(name, &error.to_string()))?,
+            script: Goal::read_script(script).map_err(|error| content(name, &error.to_string()))?,
             raw: None,
             module: None,
+            imported_module: None,
             warm: None,
             reasons: Vec::new(),
             uncaught: Uncaught {
                 pattern: file.error.clone().ok_or_else(|| missing("error"))?,
                 phases: None,
+                aborts: false,
             },
             can_block: file.can_block.ok_or_else(|| missing("can-block"))?,
             flags: BTreeMap::new(),
@@ -313,13 +324,18 @@ impl Host {
     /// Replaces the goals that a file has.
     fn take_goals(&mut self, file: &HostFile) -> Result<(), GoalError> {
         if let Some(script) = &file.script {
-            self.script = Goal::read(script)?;
+            self.script = Goal::read_script(script)?;
         }
         if let Some(raw) = &file.raw {
             self.raw = Some(Goal::read(raw)?);
         }
         if let Some(module) = &file.module {
             self.module = Some(Goal::read(module)?);
+            // The inherited section would start the shell in another way than the file says.
+            self.imported_module = None;
+        }
+        if let Some(module) = &file.imported_module {
+            self.imported_module = Some(Goal::read(module)?);
         }
         if let Some(warm) = &file.warm {
             self.warm = Some(Goal::read_warm(warm)?);
@@ -340,7 +356,10 @@ impl Host {
     /// Returns how a test is run, or `None` if this host cannot run such tests at all.
     pub fn goal(&self, matter: &Frontmatter) -> Option<Cow<'_, Goal>> {
         if matter.has_flag("module") {
-            return self.module.as_ref().map(Cow::Borrowed);
+            return match &self.imported_module {
+                Some(imported) if matter.needs_end_mark() => Some(Cow::Borrowed(imported)),
+                _ => self.module.as_ref().map(Cow::Borrowed),
+            };
         }
         Some(match &self.raw {
             _ if !matter.has_flag("raw") => Cow::Borrowed(&self.script),
@@ -351,6 +370,12 @@ impl Host {
                 ..self.script.clone()
             }),
         })
+    }
+
+    /// Whether a module marks its end. If not, it passes whenever the shell exits with 0.
+    pub(super) fn proves_modules(&self) -> bool {
+        let goal = self.imported_module.as_ref().or(self.module.as_ref());
+        goal.is_some_and(|goal| has_piece(&goal.file, Piece::Mark))
     }
 
     /// Returns the reason why this host cannot run a test, whatever its engine can do, with the line of its rule.
@@ -413,43 +438,47 @@ impl Host {
         &self.uncaught
     }
 
-    /// Returns the values for the placeholders of its files, for a harness that does not report.
+    /// Returns the values for the placeholders of its files.
     pub fn filling<'a>(
         &'a self,
         strict: bool,
         harness: &'a [String],
+        marks: Marks,
         test: &'a str,
     ) -> Filling<'a> {
         Filling {
             prelude: &self.prelude,
             strict,
             harness,
-            harness_reports: false,
+            marks,
             test,
         }
     }
 
-    /// Returns an empty test without harness files, which fails only if a shell does not load this host.
-    pub fn trial(&self, program: Program, extra_flags: &[String]) -> Trial {
-        let file = &self.script.file;
-        let harness = self.script.harness();
-        let harness_reports = has_harness(file) || harness.is_some_and(has_harness);
-        Trial {
-            program,
-            args: extra_flags
-                .iter()
-                .cloned()
-                .map(Arg::Text)
-                .chain(self.script.args(EMPTY))
-                .collect(),
-            recipe: Filling {
-                harness_reports,
-                ..self.filling(false, &[], EMPTY)
-            }
-            .recipe(file, harness),
-            marker: harness_reports.then(|| HARNESS_LOADED.to_owned()),
-            failure: format!("the host {} does not load on this shell", self.kind),
-        }
+    /// Returns a script that must pass and one that must fail. Neither has files of the harness.
+    pub fn trials(&self, program: &Program, extra_flags: &[String]) -> Vec<Trial> {
+        let mut args: Vec<Arg> = extra_flags.iter().cloned().map(Arg::Text).collect();
+        args.extend(self.script.args(EMPTY));
+        let trial = |marks: Marks, failure: String| Trial {
+            program: program.clone(),
+            args: args.clone(),
+            recipe: self
+                .filling(false, &[], marks, EMPTY)
+                .recipe(&self.script.file, self.script.harness()),
+            must_fail: marks == Marks::Error,
+            failure,
+        };
+        let kind = &self.kind;
+        vec![
+            trial(
+                Marks::BareEnd,
+                format!("the host {kind} does not load on this shell"),
+            ),
+            trial(
+                Marks::Error,
+                format!("with the host {kind}, this shell does not fail a failing script"),
+            ),
+        ]
     }
 }
 
@@ -484,9 +513,17 @@ impl Goal {
         })
     }
 
+    fn read_script(file: &GoalFile) -> Result<Self, GoalError> {
+        let goal = Self::read(file)?;
+        Ok(Self {
+            file: with_mark(goal.file)?,
+            ..goal
+        })
+    }
+
     /// The engine is started once for many tests, so only its own program may be among its arguments.
     fn read_warm(file: &GoalFile) -> Result<Self, GoalError> {
-        let goal = Self::read(file)?;
+        let goal = Self::read_script(file)?;
         let is_fixed = |piece: &Piece| matches!(piece, Piece::Text(_) | Piece::Prelude);
         let fits = goal
             .args

@@ -31,6 +31,7 @@ mod choice;
 mod edition;
 mod frontmatter;
 mod host;
+mod marks;
 mod probe;
 mod read_ahead;
 mod suite;

@@ -41,6 +41,8 @@ const ERROR_PATTERNS: [&str; 3] = [
 ];
 /// The pattern for a shell that fails after an unhandled rejection.
 const REJECTION_PATTERN: &str = r"(?P<rejection>(?i:unhandled.*reject|uncaught \(in promise\)))";
+/// The checks by which a shipped host is taken to fit a shell.
+const ESSENTIALS: [HostCheck; 2] = [checks::SCRIPT_END, checks::FAILURE];
 /// The options by which shells are told to run a module.
 const MODULE_OPTIONS: [&str; 2] = ["--module", "-m"];
 /// The members of `$262` that need the engine's help, each with what tests have besides its name if they use it: a feature,
@@ -77,7 +79,14 @@ pub fn host_of(run: &RunFacts) -> Result<(Host, Option<String>), HostError> {
         return Ok((Host::named(kind)?, None));
     }
     match ShellProbe::for_run(run)?.find()? {
-        Finding::Shipped(kind) => Ok((Host::named(kind)?, None)),
+        // A broken engine looks the same, so only the user can say this.
+        Finding::Shipped { aborts: true, .. } | Finding::Drafted(Draft { aborts: true, .. }) => {
+            Err(HostError::Probe {
+                shell,
+                source: ProbeError::Aborts,
+            })
+        }
+        Finding::Shipped { kind, .. } => Ok((Host::named(kind)?, None)),
         Finding::Drafted(draft) => {
             let lacks = draft.lacks();
             let note = (!lacks.is_empty()).then(|| {
@@ -91,7 +100,11 @@ pub fn host_of(run: &RunFacts) -> Result<(Host, Option<String>), HostError> {
 /// What a probe has found.
 enum Finding {
     /// The shell is that of this shipped host.
-    Shipped(&'static str),
+    Shipped {
+        kind: &'static str,
+        /// Whether the shell aborts after an uncaught error, although the host does not say so.
+        aborts: bool,
+    },
     /// This host runs tests on it.
     Drafted(Draft),
 }
@@ -101,9 +114,11 @@ enum Finding {
 struct Draft {
     /// The pattern for uncaught errors, without flags.
     error: String,
+    /// Whether the shell aborts after an uncaught error.
+    aborts: bool,
     /// The phases of errors that the pattern cannot name.
     unnamed: Vec<&'static str>,
-    /// The section `[module]`, if modules can run.
+    /// The sections for modules, if modules can run.
     module: Option<String>,
     /// The names of the facts that hold for the shell.
     facts: Vec<String>,
@@ -147,6 +162,7 @@ impl Draft {
             include_str!("../../../conf/hosts/probed.toml.in"),
             can_block = !self.has("cannot-block"),
             error = self.error,
+            abort = if self.aborts { "fail" } else { "crash" },
             prelude = PRELUDE,
             module = self.module.as_deref().unwrap_or(
                 "# The probe found no way. If the shell has one, write it down like this:\n\
@@ -182,17 +198,25 @@ impl Draft {
     }
 }
 
-/// Returns the ways to run a module, each as the section of a host file. The harness must be a global script in all.
-fn module_sections() -> impl Iterator<Item = String> {
-    MODULE_OPTIONS.into_iter().flat_map(|option| {
-        [
-            format!("[module]\nargs = [\"%{{compiled}}\", \"{option}\", \"%{{test}}\"]\nfile = \"%{{prelude}}%{{harness}}\"\n"),
-            format!(
-                "[module]\nargs = [\"{option}\", \"%{{compiled}}\"]\n\
-                 file = '(0, eval)(\"%{{quoted-prelude}}%{{quoted-harness}}\"); await import(\"%{{quoted-path}}\");'\n"
-            ),
-        ]
-    })
+/// Returns the ways to run a module, each as sections of a host file. The harness must be a global script in all.
+fn module_sections() -> Vec<String> {
+    let mut proved = Vec::new();
+    let mut unproved = Vec::new();
+    for option in MODULE_OPTIONS {
+        let in_place = format!(
+            "[module]\nargs = [\"%{{compiled}}\", \"{option}\", \"%{{test}}\"]\nfile = \"%{{prelude}}%{{harness}}\"\n"
+        );
+        proved.push(format!(
+            "{in_place}\n[imported-module]\nargs = [\"%{{compiled-harness}}\", \"{option}\", \"%{{compiled}}\"]\n\
+             harness = \"%{{prelude}}%{{harness}}\"\nfile = 'import \"%{{quoted-path}}\";%{{mark}}'\n"
+        ));
+        proved.push(format!(
+            "[module]\nargs = [\"{option}\", \"%{{compiled}}\"]\n\
+             file = '(0, eval)(\"%{{quoted-prelude}}%{{quoted-harness}}\"); await import(\"%{{quoted-path}}\");%{{mark}}'\n"
+        ));
+        unproved.push(in_place);
+    }
+    [proved, unproved].concat()
 }
 
 /// Runs small scripts on a shell.
@@ -221,9 +245,10 @@ impl ShellProbe {
     pub fn host_file(options: Options) -> Result<String, OpenError> {
         Ok(match Self::for_run(&facts(options, TIMEOUT)?)?.find()? {
             Finding::Drafted(draft) => draft.text(),
-            Finding::Shipped(kind) => format!(
+            Finding::Shipped { kind, aborts } => format!(
                 "# The shell is that of a shipped host, which `runner host show {kind}` prints. Keys and sections that you add\n\
-                 # here replace those, except for [flags] and [[left-out]], which are added.\nextends = \"{kind}\"\n"
+                 # here replace those, except for [flags] and [[left-out]], which are added.\nextends = \"{kind}\"\n{}",
+                if aborts { "abort = \"fail\"\n" } else { "" }
             ),
         })
     }
@@ -236,12 +261,29 @@ impl ShellProbe {
         let run = facts(options, TIMEOUT)?;
         let probe = Self::for_run(&run)?;
         let (host, _) = host_of(&run)?;
-        let checked = |check: &HostCheck| Ok((*check, probe.problem(&host, check)?));
-        // If modules cannot run, none can pass wrongly.
-        let applies = |check: &&HostCheck| {
-            host.module.is_some() || check.title != checks::MODULE_FAILURE.title
-        };
-        checks::ALL.iter().filter(applies).map(checked).collect()
+        // If no script runs, each check that must fail would seem to work.
+        if let Some((_, output)) = probe.attempt(&host, &checks::SCRIPT)?
+            && !output.exit.success()
+        {
+            return Err(probe
+                .error(ProbeError::Fails(output.exit, printed(&output)))
+                .into());
+        }
+        let mut results = Vec::new();
+        for check in checks::ALL {
+            // If modules cannot run, none can pass wrongly.
+            let is_proof = check.title == checks::MODULE_END.title;
+            if host.module.is_none() && (is_proof || check.title == checks::MODULE_FAILURE.title) {
+                continue;
+            }
+            let problem = if is_proof && !host.proves_modules() {
+                Some("modules are unproved, since the host has no %{mark} for them".to_owned())
+            } else {
+                probe.problem(&host, check)?
+            };
+            results.push((*check, problem));
+        }
+        Ok(results)
     }
 
     fn for_run(run: &RunFacts) -> Result<Self, HostError> {
@@ -277,6 +319,12 @@ impl ShellProbe {
     }
 
     fn find(&self) -> Result<Finding, HostError> {
+        // A name proves nothing, but some shipped hosts have no other sign.
+        if let Some(kind) = Host::kind_of_shell(Path::new(&self.shell))
+            && let Some(finding) = self.try_shipped(kind)?
+        {
+            return Ok(finding);
+        }
         let signs = Host::signs();
         let mut draft = Draft {
             error: ERROR_PATTERNS[0].into(),
@@ -285,9 +333,8 @@ impl ShellProbe {
         };
         for (kind, _) in signs.iter().filter(|(kind, _)| draft.has(kind)) {
             // A program that embeds an engine looks like its shell, but has other options.
-            let host = Host::named(kind)?;
-            if self.works(&host, &[checks::SCRIPT, checks::FAILURE])? {
-                return Ok(Finding::Shipped(kind));
+            if let Some(finding) = self.try_shipped(kind)? {
+                return Ok(finding);
             }
         }
         self.find_errors(&mut draft)?;
@@ -298,6 +345,21 @@ impl ShellProbe {
             self.find_modules(&mut draft)?;
         }
         Ok(Finding::Drafted(draft))
+    }
+
+    /// Returns a shipped host, if it fits the shell.
+    fn try_shipped(&self, kind: &'static str) -> Result<Option<Finding>, HostError> {
+        let mut host = Host::named(kind)?;
+        let aborts = self.aborts(&host)?;
+        host.uncaught.aborts = aborts;
+        let fits = self.works(&host, &ESSENTIALS)?;
+        Ok(fits.then_some(Finding::Shipped { kind, aborts }))
+    }
+
+    /// Returns whether the shell aborts after an uncaught error.
+    fn aborts(&self, host: &Host) -> Result<bool, HostError> {
+        let failed = self.attempt(host, &checks::FAILURE)?;
+        Ok(failed.is_some_and(|(_, output)| flotilla_judge::is_abort(output.exit)))
     }
 
     /// Asks the shell what it has. Returns the names of the facts that hold, among them those of `signs`.
@@ -346,6 +408,7 @@ impl ShellProbe {
 
     /// Checks that errors show in the exit code, and chooses the pattern that names most of them.
     fn find_errors(&self, draft: &mut Draft) -> Result<(), HostError> {
+        draft.aborts = self.aborts(&draft.host()?)?;
         for (check, what) in [
             (checks::OWN_ERROR, "an uncaught exception"),
             (checks::ENGINE_ERROR, "an uncaught TypeError"),
@@ -401,7 +464,8 @@ impl ShellProbe {
                 module: Some(section),
                 ..draft.clone()
             };
-            if self.works(&tried.host()?, &[checks::IMPORT, checks::MODULE_FAILURE])? {
+            let wanted = [checks::IMPORT, checks::MODULE_FAILURE, checks::MODULE_END];
+            if self.works(&tried.host()?, &wanted)? {
                 *draft = tried;
                 break;
             }
@@ -430,11 +494,12 @@ impl ShellProbe {
         let Some((judge, output)) = self.attempt(host, check)? else {
             return Ok(None);
         };
-        if output.timed_out || judge.crashed(&output) {
-            let how = if output.timed_out { "hangs" } else { "crashes" };
-            return Err(self.error(ProbeError::Breaks(how, check.code)));
-        }
-        Ok(Some(output))
+        let how = match flotilla_judge::judge(&judge, &output, None).outcome {
+            Outcome::Timeout => "hangs",
+            Outcome::Crash => "crashes",
+            _ => return Ok(Some(output)),
+        };
+        Err(self.error(ProbeError::Breaks(how, check.code)))
     }
 
     /// Returns why a check does not end as it should, if so.
@@ -445,6 +510,10 @@ impl ShellProbe {
         let judged = flotilla_judge::judge(&judge, &output, None);
         Ok(match (judged.outcome == Outcome::Pass, check.must_fail) {
             (true, true) => Some("the test passes".into()),
+            // The missing mark fails such a test, but nothing would fail a raw one.
+            (false, true) if check.is_essential() && output.exit.success() => {
+                Some("the shell exits with 0".into())
+            }
             (false, false) => Some(judged.why.unwrap_or_else(|| judged.outcome.to_string())),
             _ => None,
         })

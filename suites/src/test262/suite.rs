@@ -154,12 +154,19 @@ impl SuiteKind for Arc<Test262Suite> {
         )?))
     }
 
-    /// Returns `None` for the built-in shell, which is known to load its host.
-    fn trial(&self) -> Option<Trial> {
-        (self.program != Program::Builtin).then(|| {
-            self.host
-                .trial(self.program.clone(), &self.run.build.extra_flags)
-        })
+    /// Returns none for the built-in shell, unless something comes between it and its own host.
+    fn trials(&self) -> Vec<Trial> {
+        let RunFacts {
+            options,
+            prefix,
+            build,
+            ..
+        } = &*self.run;
+        let is_plain = prefix.is_empty() && build.extra_flags.is_empty() && options.host.is_none();
+        if self.program == Program::Builtin && is_plain {
+            return Vec::new();
+        }
+        self.host.trials(&self.program, &build.extra_flags)
     }
 
     /// Returns the harness and the directories of the selected tests, which also contain their fixtures.

@@ -1,9 +1,12 @@
 //! Texts of host files with placeholders: `%{harness}`.
 
+use std::slice;
+
 use flotilla_messages::case::{COMPILED, HARNESS};
-use flotilla_messages::judge::HARNESS_LOADED;
 use flotilla_messages::recipe::quoted;
 use flotilla_messages::{Arg, Part, Recipe};
+
+use super::marks::Marks;
 
 /// A piece of a compiled file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,6 +21,8 @@ pub enum Piece {
     Harness,
     /// The test's source.
     Test,
+    /// The statement that marks the end of a test which must prove that it got there; nothing for other tests.
+    Mark,
     /// The absolute path of the test's file, escaped for a double-quoted JavaScript string.
     Path,
     /// Another piece, escaped for a double-quoted JavaScript string.
@@ -26,7 +31,7 @@ pub enum Piece {
 
 /// The placeholders of compiled files, for error messages.
 const PLACES: &str =
-    "%{prelude} %{strict} %{harness} %{test}, each also as %{quoted-...}, %{quoted-path}";
+    "%{prelude} %{strict} %{harness} %{test} %{mark}, each also as %{quoted-...}, %{quoted-path}";
 /// The placeholders of arguments, for error messages.
 const WORDS: &str = "%{compiled}, %{compiled-harness} and %{test}";
 /// The directive that makes a test strict (INTERPRETING.md, "Strict Mode").
@@ -47,6 +52,10 @@ pub enum GoalError {
     UnusedHarness,
     #[error("[warm] takes only {HARNESS} in 'args', and only %{{prelude}} in 'harness'")]
     NotWarm,
+    #[error(
+        "'file' of [script] and [warm] needs %{{test}} or %{{mark}}, or no test could prove that it reached its end"
+    )]
+    NoMark,
 }
 
 /// Parses the text of a compiled file.
@@ -76,6 +85,7 @@ fn piece(name: &str) -> Option<Piece> {
         "strict" => Piece::Strict,
         "harness" => Piece::Harness,
         "test" => Piece::Test,
+        "mark" => Piece::Mark,
         "quoted-path" => Piece::Path,
         name => {
             let inner = name
@@ -86,9 +96,27 @@ fn piece(name: &str) -> Option<Piece> {
     })
 }
 
-/// True if these pieces contain the harness, quoted or not.
-pub fn has_harness(pieces: &[Piece]) -> bool {
-    pieces.contains(&Piece::Harness) || pieces.contains(&Piece::Quoted(Box::new(Piece::Harness)))
+/// True if these pieces contain `wanted`, quoted or not.
+pub fn has_piece(pieces: &[Piece], wanted: Piece) -> bool {
+    pieces.contains(&wanted) || pieces.contains(&Piece::Quoted(Box::new(wanted)))
+}
+
+/// Returns the pieces of a script with the mark after the test, unless they have it elsewhere.
+///
+/// # Errors
+/// They have neither.
+pub fn with_mark(mut pieces: Vec<Piece>) -> Result<Vec<Piece>, GoalError> {
+    if has_piece(&pieces, Piece::Mark) {
+        return Ok(pieces);
+    }
+    let is_test = |piece: &Piece| has_piece(slice::from_ref(piece), Piece::Test);
+    let test = pieces.iter().rposition(is_test).ok_or(GoalError::NoMark)?;
+    let mark = match pieces[test] {
+        Piece::Test => Piece::Mark,
+        _ => Piece::Quoted(Box::new(Piece::Mark)),
+    };
+    pieces.insert(test + 1, mark);
+    Ok(pieces)
 }
 
 /// Parses an argument of a host file. `%{compiled}` and `%{compiled-harness}` must be the whole argument; `%{test}` may
@@ -130,8 +158,8 @@ pub struct Filling<'a> {
     pub strict: bool,
     /// The harness files, as paths below the root.
     pub harness: &'a [String],
-    /// True if the harness reports with [`HARNESS_LOADED`] that it has been evaluated.
-    pub harness_reports: bool,
+    /// What is added to the harness and to the test.
+    pub marks: Marks,
     /// The test's file, as a path below the root.
     pub test: &'a str,
 }
@@ -182,11 +210,9 @@ impl Filling<'_> {
                     // The last line of the file may lack its line end.
                     self.add(&Piece::Text("\n".to_owned()), in_quotes, parts);
                 }
-                if self.harness_reports {
-                    let report = format!(";print(\"{HARNESS_LOADED}\");\n");
-                    self.add(&Piece::Text(report), in_quotes, parts);
-                }
+                self.add(&Piece::Text(self.marks.after_harness()), in_quotes, parts);
             }
+            Piece::Mark => text(&self.marks.after_test()),
             Piece::Test => self.file(self.test, in_quotes, parts),
             Piece::Path => parts.push(Part::QuotedPath(self.test.to_owned())),
             Piece::Quoted(inner) => self.add(inner, true, parts),
@@ -227,7 +253,7 @@ mod tests {
             prelude: "p();",
             strict,
             harness,
-            harness_reports: false,
+            marks: Marks::None,
             test: "test/a.js",
         }
     }
@@ -275,7 +301,7 @@ mod tests {
     fn a_harness_reports_after_its_last_file() {
         let harness = ["h.js".to_owned()];
         let filling = Filling {
-            harness_reports: true,
+            marks: Marks::HarnessLoaded,
             ..filling(false, &harness)
         };
         let parts = filling.parts(&pieces("%{prelude}%{harness}%{test}").unwrap());

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use flotilla_messages::CrashRule;
 use flotilla_messages::{Arg, Program, System};
 
 use super::build::variables::{check_keys, variables};
@@ -259,6 +260,11 @@ fn rules(detected: &Detected, build: &V8Build, has_runner: bool) -> TreeRules {
         shell: D8,
         timeout: dialect.timeouts.default,
         slow_factor: dialect.timeouts.slow,
+        crashes: if is_v8 {
+            CrashRule::V8
+        } else {
+            CrashRule::Strict
+        },
         sharding: dialect.sharding,
         vocabulary: dialect.vocabulary,
         syntax: dialect.status_syntax,

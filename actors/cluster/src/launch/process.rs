@@ -73,7 +73,7 @@ pub(super) async fn start(
     let words = preparation::command(program.as_os_str(), &[PrepareStep::Attendant], argv);
     // The file may have been removed since the run began.
     let mut command = Command::new(if program.exists() {
-        program
+        program.to_owned()
     } else {
         own_program()
     });

@@ -9,11 +9,12 @@ use std::time::Duration;
 use flotilla_judge::{Judging, has_native_stack};
 use flotilla_messages::port::work::JudgedRun;
 use flotilla_messages::{
-    Comparison, Judgement, Memory, Outcome, Output, SetupCommand, Stacks, Streams, TestCase,
-    WarmRun, Warmth,
+    Comparison, Judgement, Memory, Outcome, Output, Recipe, SetupCommand, Stacks, Streams,
+    TestCase, WarmRun, Warmth,
 };
 use flotilla_os::process::{
-    Ended, FORK_SERVER, Launch, Limits, LongReader, ProcessError, SerialLock, StopSwitch, Worker,
+    Ended, FORK_SERVER, Launch, Limits, LongReader, ProcessError, Resident, SerialLock, StopSwitch,
+    Worker,
 };
 
 use super::baseline;
@@ -34,11 +35,16 @@ const SETUP_GRACE: Duration = Duration::from_secs(2);
 const SETUP_OUTPUT: usize = 64 << 10;
 /// Number of bytes that are kept at least until the verdict, for a judge that needs all of them.
 const WHOLE_OUTPUT: usize = 16 << 20;
-/// A test that prints more bytes to a stream of a warm engine runs in a process of its own.
-const MAX_WARM_OUTPUT: usize = 64 << 10;
-/// A test that takes longer in a warm engine runs in a process of its own. Without this limit, a
-/// hang would cost the test's time limit twice.
-const MAX_WARM_TIME: Duration = Duration::from_secs(10);
+/// A test that takes longer in a warm engine, or prints more, runs in a process of its own. With the test's own time
+/// limit, a hang would cost that twice.
+const WARM_LIMITS: Limits = Limits {
+    timeout: Duration::from_secs(10),
+    grace: None,
+    abort: false,
+    cap: 64 << 10,
+};
+/// If no test comes for so long, the run may have no more for this machine.
+const LAST_TEST_PATIENCE: Duration = Duration::from_millis(200);
 
 /// The signals with which a program crashes. Others come from outside, so a stack would say nothing.
 const CRASH_SIGNALS: [&str; 7] = [
@@ -61,6 +67,10 @@ pub(super) struct Attempt<'a> {
     pub(super) started: Option<&'a mut dyn FnMut(&TestCase)>,
     /// Is called if the test passes and is then run on the baseline as well.
     pub(super) baseline_tried: &'a dyn Fn(BaselineTrial),
+    /// Gets the reason if a warm engine crashes at its end. The next result of the slot takes it along.
+    pub(super) warm_crash: &'a mut Option<String>,
+    /// The tests that the slot's warm engine has run since it started.
+    pub(super) warm_tests: &'a mut Vec<Recipe>,
 }
 
 impl<'a> Attempt<'a> {
@@ -88,7 +98,13 @@ impl<'a> Attempt<'a> {
             *self.serial_lock = Some(lock);
         }
 
-        let result = self.run_warm_or_cold(case, isolated);
+        let mut result = self.run_warm_or_cold(case, isolated);
+        if let LeaseResult::Judged(judged) = &mut result {
+            self.retire_idle_engines(&judged.case);
+            if let Some(crash) = self.warm_crash.take() {
+                judged.run.output.diagnosis_mut().warm_crash = Some(crash);
+            }
+        }
         if let Some(baseline) = &setup.exec.baseline
             && let LeaseResult::Judged(judged) = &result
             && judged.run.judgement.outcome == Outcome::Pass
@@ -157,20 +173,78 @@ impl<'a> Attempt<'a> {
         let marker = setup.run.value(self.lease);
         let launch = Launch::plain(&argv, &case.env, &case.unset_env, &marker);
         let limits = Limits {
-            timeout: case.timeout.min(MAX_WARM_TIME),
-            grace: None,
-            abort: false,
-            cap: MAX_WARM_OUTPUT,
+            timeout: case.timeout.min(WARM_LIMITS.timeout),
+            ..WARM_LIMITS
         };
         let slot = self.scratch_dir.slot();
-        let run = |engine: &mut _| self.worker.run_warm(engine, &file, limits, self.switch);
+        if let Some(spent) = self
+            .control
+            .engines
+            .take_spent(slot, launch, warm.tests.get())
+        {
+            self.retire(spent, case);
+        }
         let engines = &self.control.engines;
-        let mut output = engines.with(slot, &setup.launcher, launch, warm.tests.get(), run)?;
+        if !engines.has_one(slot) {
+            self.warm_tests.clear();
+        }
+        let run = |engine: &mut _| self.worker.run_warm(engine, &file, limits, self.switch);
+        let Some(mut output) = engines.with(slot, &setup.launcher, launch, warm.tests.get(), run)
+        else {
+            if let Some(engine) = self.recreate_engine(launch) {
+                self.retire(engine, case);
+            }
+            return None;
+        };
+        self.warm_tests.push(warm.recipe.clone());
         if let Some(client) = &setup.client {
             client.rewrite(&mut output);
         }
         let judgement = Judging::new(&case.judge, None).judge(&output)?;
         (judgement.outcome == Outcome::Pass).then_some((output, judgement))
+    }
+
+    /// Returns a warm engine that has run the same tests as the one which a test has just cost this slot. That one could
+    /// not [end by itself](Self::retire), so its passes are not proved yet.
+    fn recreate_engine(&mut self, launch: Launch<'_>) -> Option<Resident> {
+        if self.warm_tests.is_empty() {
+            return None;
+        }
+        let launcher = &self.setup().launcher;
+        let mut engine = Resident::start(launcher, launch).ok()?;
+        for recipe in std::mem::take(self.warm_tests) {
+            let file = self.scratch_dir.put(&recipe, launcher.root()).ok()?;
+            self.worker
+                .run_warm(&mut engine, &file, WARM_LIMITS, self.switch)?;
+        }
+        Some(engine)
+    }
+
+    /// Ends the idle warm engines if this test may be the last one. Afterwards, no result could tell of their crashes.
+    fn retire_idle_engines(&mut self, case: &TestCase) {
+        let control = self.control;
+        if !control.engines.has_idle() || control.await_lease(LAST_TEST_PATIENCE) {
+            return;
+        }
+        while let Some(engine) = control.engines.take_idle() {
+            self.retire(engine, case);
+        }
+    }
+
+    /// Lets a warm engine end by itself. Leaks and some corruption show only then, and a test that caused them would have
+    /// crashed in a process of its own. `case` is any test of the suite.
+    fn retire(&mut self, engine: Resident, case: &TestCase) {
+        let Some(output) = self.worker.retire(engine, WARM_LIMITS, self.switch) else {
+            return;
+        };
+        let judgement = flotilla_judge::judge(&case.judge, &output, None);
+        if judgement.outcome != Outcome::Crash {
+            return;
+        }
+        let run = self.evidence(case).complete(output, judgement);
+        *self.warm_crash = run.judgement.why.map(|why| self.for_client(why));
+        // Each further test runs alone, where such a crash is its own.
+        self.control.engines.end();
     }
 
     /// Runs the test in a process of its own. `isolated`: the process gets a network namespace.
@@ -183,6 +257,7 @@ impl<'a> Attempt<'a> {
             match control.setups.result(command, || self.run_setup(command)) {
                 Some(Ok(())) => {}
                 None => return LeaseResult::Withdrawn,
+                Some(Err(error)) if error.is_shortage => return self.unable(error.to_string()),
                 // Another machine may have what the command needs.
                 Some(Err(error)) => return self.cannot_run(case, error.to_string(), true),
             }
@@ -191,6 +266,7 @@ impl<'a> Attempt<'a> {
         let (expected, unreadable) = match expected_output(&case, root, setup.exec.writes_expected)
         {
             Ok(expected) => (expected, None),
+            Err(error) if error.is_shortage() => return self.unable(error.to_string()),
             Err(error) => (None, Some(self.for_client(error.to_string()))),
         };
         let assembled = self.compile(&case).and_then(|compiled| {
@@ -202,7 +278,10 @@ impl<'a> Attempt<'a> {
             Ok(both) => both,
             Err(error) => {
                 let reason = format!("cannot assemble the test: {error}");
-                return self.cannot_run(case, reason, error.is_shortage());
+                if error.is_machines_fault() {
+                    return self.unable(reason);
+                }
+                return self.cannot_run(case, reason, false);
             }
         };
 
@@ -219,6 +298,7 @@ impl<'a> Attempt<'a> {
         let (mut output, mut judgement) = match ran.and_then(|ran| surroundings.checked(ran)) {
             Ok(Some(ran)) => ran,
             Ok(None) => return LeaseResult::Withdrawn,
+            Err(error) if error.is_shortage() => return self.unable(error.to_string()),
             Err(error) => {
                 return self.cannot_run(case, error.to_string(), error.is_machines_fault(root));
             }
@@ -274,6 +354,7 @@ impl<'a> Attempt<'a> {
         // A failure that will be excused must not use up the stacks of the new ones.
         if stacks.is_none()
             && !is_excusable
+            && flotilla_judge::is_unmeant_end(&case.judge, judgement.outcome)
             && can_debug(case, output)
             && self.control.stacks.claim()
         {
@@ -397,7 +478,7 @@ impl<'a> Attempt<'a> {
                 ..
             }) => SetupError::new(command, why),
             Ok(Ended { output, .. }) => SetupError::from_output(command, &output),
-            Err(error) => SetupError::new(command, error.to_string()),
+            Err(error) => SetupError::from_process(command, &error),
         };
         Some(Err(error))
     }
@@ -480,14 +561,20 @@ impl<'a> Attempt<'a> {
         self.scratch_dir.put(recipe, root).map(Some)
     }
 
-    /// Returns the result of a test that cannot run. If the cause is this machine's and the test is
-    /// a client's, the client tries another machine.
-    fn cannot_run(&self, case: TestCase, reason: String, is_machines_fault: bool) -> LeaseResult {
-        let reason = self.for_client(reason);
-        if is_machines_fault && self.setup().client.is_some() {
-            return LeaseResult::Unable { reason };
+    /// Returns the result of a test that cannot run. If it `may_run_elsewhere`, because this machine lacks a program, and
+    /// the test is a client's, the client tries another machine.
+    fn cannot_run(&self, case: TestCase, reason: String, may_run_elsewhere: bool) -> LeaseResult {
+        if may_run_elsewhere && self.setup().client.is_some() {
+            return self.unable(reason);
         }
-        LeaseResult::Failed(Box::new(Failed::new(case, reason)))
+        LeaseResult::Failed(Box::new(Failed::new(case, self.for_client(reason))))
+    }
+
+    /// Returns the result of a test that a fault of this machine keeps from running. That is no verdict.
+    fn unable(&self, reason: String) -> LeaseResult {
+        LeaseResult::Unable {
+            reason: self.for_client(reason),
+        }
     }
 
     /// Replaces the paths of this machine in a text, which a client must not see.

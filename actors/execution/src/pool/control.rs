@@ -38,7 +38,7 @@ pub struct Setup {
     pub orphans: Option<Orphans>,
     /// The directory of files that are put together for tests; created for the first such file.
     pub scratch: PathBuf,
-    /// The client's paths, if the tests are from another machine. What this machine cannot do is then
+    /// The client's paths, if the tests are from another machine. A program that this machine lacks is then
     /// [`Unable`](LeaseResult::Unable), not a failure.
     pub client: Option<ClientPaths>,
     /// Gets the reason why an engine cannot run any test. The run should end then.
@@ -91,6 +91,8 @@ pub struct Control {
     switches: Vec<StopSwitch>,
     state: Mutex<ControlState>,
     idle: Condvar,
+    /// Tells that leases were queued.
+    arrival: Condvar,
 }
 
 #[derive(Default)]
@@ -129,6 +131,7 @@ impl Control {
             switches,
             state: Mutex::default(),
             idle: Condvar::new(),
+            arrival: Condvar::new(),
         })
     }
 
@@ -159,6 +162,16 @@ impl Control {
             }
             state.waiting.insert(at, test);
         }
+        self.arrival.notify_all();
+    }
+
+    /// Blocks until a lease waits for a thread, for at most `patience`; returns whether one does.
+    pub(super) fn await_lease(&self, patience: Duration) -> bool {
+        let waited = self
+            .arrival
+            .wait_timeout_while(self.state(), patience, |state| state.queued.is_empty());
+        let (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        !state.queued.is_empty()
     }
 
     /// Takes the next lease for the calling thread.

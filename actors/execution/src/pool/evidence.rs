@@ -137,8 +137,8 @@ fn difference(
     if case.expectation.allows(judgement.outcome) || judgement.outcome == Outcome::Pass {
         return None;
     }
-    // A process that a signal has ended did not print everything.
-    if case.judge.crashed(output) {
+    // A process that has crashed did not print everything.
+    if judgement.outcome == Outcome::Crash {
         return None;
     }
     let file = case.expected_file.as_ref()?.relative();
@@ -154,6 +154,11 @@ pub struct ExpectedFileError {
 }
 
 impl ExpectedFileError {
+    /// Whether the system is short of a resource. That says nothing about the file.
+    pub(super) fn is_shortage(&self) -> bool {
+        flotilla_os::is_shortage(&self.source)
+    }
+
     fn hint(&self) -> &'static str {
         match self.source.kind() {
             io::ErrorKind::NotFound => "; --update writes it",

@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use flotilla_messages::judge::END_MARK;
 use flotilla_messages::untrusted::LONG;
 use flotilla_messages::{Output, SetupCommand, TestCase, Trial, shell_words, untrusted_lines};
+use flotilla_os::process::ProcessError;
 
 /// The trials of a run's engines. Each runs once, under the conditions of the first test of its engine that ends.
 pub(super) struct Trials {
@@ -33,48 +35,50 @@ impl Trials {
     pub(super) fn confirm(
         &self,
         case: &TestCase,
-        run: impl FnOnce(&TestCase) -> Result<Option<Output>, Box<dyn Error>>,
+        mut run: impl FnMut(&TestCase) -> Result<Option<Output>, Box<dyn Error>>,
     ) -> bool {
-        let Some((trial, passed)) = self
-            .trials
-            .iter()
-            .find(|(trial, _)| trial.program == case.program)
-        else {
-            return true;
-        };
-        let mut passed = passed.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(passed) = *passed {
-            return passed;
+        for (trial, passed) in &self.trials {
+            if trial.program != case.program {
+                continue;
+            }
+            let mut passed = passed.lock().unwrap_or_else(PoisonError::into_inner);
+            if passed.is_none() {
+                let failure = match run(&trial.beside(case)) {
+                    // The next test tries again.
+                    Ok(None) => return false,
+                    Ok(Some(output)) => {
+                        trial_failure(trial, &output).map(|why| format!("{}: {why}", trial.failure))
+                    }
+                    Err(error) => Some(format!("cannot try the engine: {error}")),
+                };
+                *passed = Some(failure.is_none());
+                if let Some(failure) = failure {
+                    (self.report)(failure);
+                }
+            }
+            if *passed == Some(false) {
+                return false;
+            }
         }
-        let failure = match run(&trial.beside(case)) {
-            // The next test tries again.
-            Ok(None) => return false,
-            Ok(Some(output)) => trial_failure(trial, &output),
-            Err(error) => Some(error.to_string()),
-        };
-        if let Some(failure) = &failure {
-            (self.report)(format!("{}: {failure}", trial.failure));
-        }
-        *passed.insert(failure.is_none())
+        true
     }
 }
 
 /// Why a trial has failed, if it has: preferably in the program's own words.
 pub fn trial_failure(trial: &Trial, output: &Output) -> Option<String> {
     let texts = [&output.stderr, &output.stdout].map(|stream| stream.text().trim().to_owned());
-    let is_marker = |line: &str| Some(line) == trial.marker.as_deref();
     let said = texts
         .iter()
-        .find(|text| !text.is_empty() && !is_marker(text));
+        .find(|text| !text.is_empty() && *text != END_MARK);
     let said = said.map(|text| untrusted_lines(text, LONG));
-    let what = if output.timed_out {
-        "an empty test timed out"
-    } else if !output.exit.success() {
-        return said.or_else(|| Some(format!("it ended with {}", output.exit)));
-    } else if trial.marker.is_some() && !output.stdout.text().lines().any(is_marker) {
-        "it ended with exit code 0, but did not run a script that calls print()"
-    } else {
-        return None;
+    let is_mark = |line: &str| line.ends_with(END_MARK);
+    let what = match (trial.must_fail, output.exit.success()) {
+        _ if output.timed_out => "a script of one line timed out",
+        (true, true) => "it exits with 0 after an uncaught exception",
+        (true, false) => return None,
+        (false, true) if output.stdout.text().lines().any(is_mark) => return None,
+        (false, true) => "it ended with exit code 0, but did not run a script that calls print()",
+        (false, false) => return said.or_else(|| Some(format!("it ended with {}", output.exit))),
     };
     Some(said.map_or_else(|| what.to_owned(), |said| format!("{what}: {said}")))
 }
@@ -88,6 +92,8 @@ const SETUP_LINES: usize = 20;
 pub struct SetupError {
     command: String,
     why: String,
+    /// Whether the command could not run because the machine is short of something.
+    pub(super) is_shortage: bool,
 }
 
 impl SetupError {
@@ -96,6 +102,14 @@ impl SetupError {
         Self {
             command: String::from_utf8_lossy(&words).into_owned(),
             why,
+            is_shortage: false,
+        }
+    }
+
+    pub(super) fn from_process(command: &SetupCommand, error: &ProcessError) -> Self {
+        Self {
+            is_shortage: error.is_shortage(),
+            ..Self::new(command, error.to_string())
         }
     }
 
@@ -182,21 +196,24 @@ mod tests {
             program,
             args: Vec::new(),
             recipe: Recipe::default(),
-            marker: Some("loaded".into()),
+            must_fail: false,
             failure: "it does not load".into(),
         };
         let (report, reports) = mpsc::channel();
         let trials = Trials::new(vec![trial], move |reason| report.send(reason).unwrap());
         let answers = ends
             .into_iter()
-            .map(|end| trials.confirm(&case, |_| end))
+            .map(|end| {
+                let mut end = Some(end);
+                trials.confirm(&case, |_| end.take().unwrap())
+            })
             .collect();
         (answers, reports.try_iter().collect())
     }
 
     #[test]
     fn a_trial_runs_until_it_has_a_result() {
-        let fine = ended(Exit::Code(0), "noise\nloaded\r\n");
+        let fine = ended(Exit::Code(0), "noise\nTest262:End\r\n");
         let ends = vec![Ok(None), Ok(Some(fine)), Err("it ran again".into())];
         assert_eq!(tried(ends), (vec![false, true, true], Vec::new()));
     }
@@ -209,11 +226,11 @@ mod tests {
                 "host.js:1: no",
             ),
             (
-                Ok(ended(Exit::Code(3), "loaded\n")),
+                Ok(ended(Exit::Code(3), "Test262:End\n")),
                 "it ended with exit code 3",
             ),
             (
-                Ok(ended(Exit::Code(0), "print('loaded')")),
+                Ok(ended(Exit::Code(0), "print('Test262:End')")),
                 "it ended with exit code 0, but did not run",
             ),
             (
@@ -221,13 +238,12 @@ mod tests {
                     timed_out: true,
                     ..ended(Exit::Signal(9), "")
                 }),
-                "an empty test timed out",
+                "a script of one line timed out",
             ),
-            (Err("no space".to_owned()), "no space"),
         ] {
             let (answers, reports) = tried(
                 [end.clone(), end]
-                    .map(|end| end.map(Some).map_err(Box::from))
+                    .map(|end: Result<Output, String>| end.map(Some).map_err(Box::from))
                     .into(),
             );
             assert_eq!((answers, reports.len()), (vec![false; 2], 1));

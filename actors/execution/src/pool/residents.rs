@@ -42,7 +42,11 @@ impl Residents {
             return None;
         }
         let kept = self.kept().remove(&slot);
-        let result = match Resident::reuse(kept, launcher, launch, max_tests) {
+        let resident = match kept {
+            Some(kept) if kept.fits(launch, max_tests) => Ok(kept),
+            _ => Resident::start(launcher, launch),
+        };
+        let result = match resident {
             Ok(mut resident) => {
                 let result = work(&mut resident);
                 if result.is_some() {
@@ -61,6 +65,35 @@ impl Residents {
             self.failures.fetch_add(1, Relaxed);
         }
         result
+    }
+
+    /// Takes the process of a slot if [`Self::with`] would replace it.
+    pub(super) fn take_spent(
+        &self,
+        slot: usize,
+        launch: Launch<'_>,
+        max_tests: u32,
+    ) -> Option<Resident> {
+        let mut kept = self.kept();
+        if kept.get(&slot)?.fits(launch, max_tests) {
+            return None;
+        }
+        kept.remove(&slot)
+    }
+
+    /// Takes a process that runs no test.
+    pub(super) fn take_idle(&self) -> Option<Resident> {
+        self.kept().pop_first().map(|(_, resident)| resident)
+    }
+
+    /// Whether a slot has a process that waits for its next test.
+    pub(super) fn has_one(&self, slot: usize) -> bool {
+        self.kept().contains_key(&slot)
+    }
+
+    /// Whether any process runs no test.
+    pub(super) fn has_idle(&self) -> bool {
+        !self.kept().is_empty()
     }
 
     pub(super) fn are_used(&self) -> bool {

@@ -6,6 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use actix::{Actor, Handler, Message, SyncContext};
+use flotilla_messages::Recipe;
 use flotilla_messages::TestCase;
 use flotilla_os::process::Worker;
 
@@ -38,6 +39,10 @@ pub struct ProcessRunner {
 struct Tools {
     worker: Worker,
     scratch_dir: ScratchDir,
+    /// See [`Attempt::warm_crash`].
+    warm_crash: Option<String>,
+    /// See [`Attempt::warm_tests`].
+    warm_tests: Vec<Recipe>,
 }
 
 impl ProcessRunner {
@@ -113,10 +118,7 @@ impl ProcessRunner {
                 Ok(tools) => tools,
                 Err(error) => {
                     let reason = format!("cannot prepare for running processes: {error}");
-                    return match control.setup.client {
-                        Some(_) => LeaseResult::Unable { reason },
-                        None => LeaseResult::Failed(Box::new(Failed::nameless(id, reason))),
-                    };
+                    return LeaseResult::Unable { reason };
                 }
             };
             let case = match test.into_case() {
@@ -135,6 +137,8 @@ impl ProcessRunner {
                 switch,
                 worker: &mut tools.worker,
                 scratch_dir: &mut tools.scratch_dir,
+                warm_crash: &mut tools.warm_crash,
+                warm_tests: &mut tools.warm_tests,
                 serial_lock: &mut serial_lock,
                 started: Some(&mut started),
             };
@@ -169,6 +173,8 @@ impl ProcessRunner {
             None => Tools {
                 worker: Worker::new()?.measuring(setup.exec.memory),
                 scratch_dir: ScratchDir::new(&setup.scratch, self.slot),
+                warm_crash: None,
+                warm_tests: Vec::new(),
             },
         };
         Ok(self.tools.insert(tools))

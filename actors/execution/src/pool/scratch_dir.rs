@@ -33,9 +33,15 @@ pub enum ScratchError {
 }
 
 impl ScratchError {
-    /// Whether a file could not be written because the system is short of something.
-    pub(super) fn is_shortage(&self) -> bool {
-        matches!(self, Self::Write { source, .. } if flotilla_os::is_shortage(source))
+    /// Whether the machine is the cause, and not the test: a temporary file cannot be written, or the system is short of
+    /// something.
+    pub(super) fn is_machines_fault(&self) -> bool {
+        match self {
+            Self::Write { .. } => true,
+            Self::Recipe(RecipeError { source, .. }) | Self::Read { source, .. } => {
+                flotilla_os::is_shortage(source)
+            }
+        }
     }
 }
 

@@ -6,7 +6,7 @@ use std::collections::btree_map::Entry;
 use std::ffi::OsString;
 use std::io;
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -127,8 +127,12 @@ impl JobProcess {
         let (stdout, events) = pipe::pipe()?;
         let (stderr, errors) = pipe::pipe()?;
         // Nothing of the owner may reach the tests: neither its variables nor its working directory.
-        let mut supervisor = Command::new(program)
-            .arg0("flotilla")
+        let mut command = Command::new(program);
+        // Without /proc, the supervisor finds its program by this word.
+        if Path::new(program).starts_with("/proc") {
+            command.arg0("flotilla");
+        }
+        let mut supervisor = command
             .args(args)
             .env_clear()
             .current_dir("/")

@@ -250,20 +250,11 @@ impl Handler<Order> for Helpless {
 }
 
 #[test]
-fn the_case_of_a_test_that_nobody_can_run_is_read_on_a_thread_of_its_own() {
+fn tests_that_this_machine_cannot_run_get_no_verdict() {
     let events = Rc::new(RefCell::new(Vec::new()));
     let kept: Vec<Box<dyn Reporter>> = vec![Box::new(Kept(Rc::clone(&events)))];
-    let arbiter = std::thread::current().id();
     let summary = actix_rt::System::new().block_on(async {
-        let make = move |id: flotilla_messages::CaseId| {
-            assert_ne!(
-                std::thread::current().id(),
-                arbiter,
-                "the arbiter waits for a disk"
-            );
-            assert_ne!(id.0, 1, "one of the cases breaks");
-            Ok(case(id, &["true"]))
-        };
+        let make = |id| Ok(case(id, &["true"]));
         let cases: Arc<dyn Cases> = Arc::new(Fake {
             count: 3,
             make: Box::new(make),
@@ -292,27 +283,6 @@ fn the_case_of_a_test_that_nobody_can_run_is_read_on_a_thread_of_its_own() {
             }
         }
     });
-    assert_eq!((summary.counts.unexpected, summary.not_run), (3, 0));
-    let events = events.take();
-    let mut reports: Vec<_> = reports(&events)
-        .iter()
-        .map(|report| (report.name.name.clone(), report.case.is_some()))
-        .collect();
-    reports.sort();
-    let names = [
-        ("0".to_owned(), true),
-        ("2".to_owned(), true),
-        ("test-1".to_owned(), false),
-    ];
-    assert_eq!(reports, names);
-    let why = |event: &EventKind| match event {
-        EventKind::Finished(report) => report.why.clone(),
-        _ => None,
-    };
-    assert!(
-        events
-            .iter()
-            .filter_map(why)
-            .all(|why| why == "cannot run the test: no space left on device")
-    );
+    assert_eq!((summary.counts.infra_errors, summary.not_run), (3, 3));
+    assert!(reports(&events.take()).is_empty());
 }

@@ -3,9 +3,10 @@
 use std::time::Instant;
 
 use flotilla_execution::executor::LeaseResult;
+use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::{
-    Asked, Captured, CaseId, Counts, Event, EventKind, InfraError, Moment, Omission, Progress,
-    RunEnd, RunStatus, StopReason, Summary, TestReport,
+    Asked, Captured, CaseId, Counts, Event, EventKind, ExitCode, InfraError, Moment, Omission,
+    Progress, RunEnd, RunStatus, StopReason, Summary, TestReport,
 };
 
 use super::{AggregatorMsg, Attempt};
@@ -167,6 +168,7 @@ impl AggregatorCore {
 
     fn verdict(&mut self, now: Moment, mut report: TestReport, events: &mut Vec<Event>) {
         self.last_verdict = now.instant;
+        self.policy.omissions.extend(doubt_of_warm_passes(&report));
         report.fails_as_flaky = self.policy.flaky_fails && report.flaky();
         if report.as_expected
             && !report.flaky()
@@ -196,6 +198,28 @@ impl AggregatorCore {
                 .event(now, EventKind::Finished(Box::new(report))),
         );
     }
+}
+
+/// Returns what a run lacks if a result tells of a warm engine that has crashed at its end. It is not known which of that
+/// engine's tests is the cause, and all have their verdicts.
+fn doubt_of_warm_passes(report: &TestReport) -> Option<Omission> {
+    let mut attempts = report.attempts().chain(report.refuted.as_deref());
+    let crash = attempts.find_map(|attempt| {
+        attempt
+            .output
+            .as_ref()?
+            .diagnosis
+            .as_ref()?
+            .warm_crash
+            .as_ref()
+    })?;
+    Some(Omission {
+        reason: format!(
+            "the test that made a warm engine crash at its end; run without --warm to find it ({})",
+            untrusted_text(crash, SHORT)
+        ),
+        exit_code: ExitCode::Broken,
+    })
 }
 
 /// Builds the report of one attempt. `None` if the attempt gave no verdict.

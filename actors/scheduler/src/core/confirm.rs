@@ -48,7 +48,7 @@ impl SchedulerCore {
             && !self.reruns.has(index)
         {
             let denial = attempt.denial();
-            if self.may_confirm(peer, denial.is_some()) {
+            if self.may_confirm(peer, denial.is_some() || attempt.is_skipped()) {
                 let peer = peer.clone();
                 self.hold(
                     leased,
@@ -100,6 +100,8 @@ impl SchedulerCore {
         log::debug!("{test:?} was checked against {peer} (differs: {differs}, denial: {denial:?})");
         self.count_attempt(index, here, differs.then(|| Box::new(there)), effects);
         match denial {
+            // A skip on both machines shows nothing about the peer's failures, so it uses up no confirmation.
+            _ if is_same => self.agreed(&peer),
             _ if !differs => self.confirmed(&peer, effects),
             Some(error) => self.excuse(&peer, error, effects),
             None => self.refuted(&peer, effects),
@@ -124,8 +126,8 @@ impl SchedulerCore {
         true
     }
 
-    fn may_confirm(&self, peer: &str, denied: bool) -> bool {
-        self.confirmations.wants(peer, denied)
+    fn may_confirm(&self, peer: &str, is_suspect: bool) -> bool {
+        self.confirmations.wants(peer, is_suspect)
             && !self.ending.has_begun()
             && self.executors.has_local()
     }
@@ -202,15 +204,25 @@ impl SchedulerCore {
     }
 
     /// Handles a result of a peer that was the same here.
-    fn confirmed(&mut self, peer: &str, effects: &mut Vec<Effect>) {
+    fn agreed(&mut self, peer: &str) {
         self.confirmations.peer(peer).same += 1;
-        self.confirmations.confirmed += 1;
         self.update_doubt(peer);
+    }
+
+    /// Handles a result of a peer that was unexpected here too.
+    fn confirmed(&mut self, peer: &str, effects: &mut Vec<Effect>) {
+        self.agreed(peer);
+        self.confirmations.confirmed += 1;
         // This may have been the last confirmation that the policy requires. If so, the results that wait count as they
         // are.
         for index in std::mem::take(&mut self.confirmations.to_lease) {
             let held = self.confirmations.held.get(&index);
-            if held.is_some_and(|held| self.may_confirm(&held.peer, held.denial.is_some())) {
+            if held.is_some_and(|held| {
+                self.may_confirm(
+                    &held.peer,
+                    held.denial.is_some() || held.attempt.is_skipped(),
+                )
+            }) {
                 self.confirmations.to_lease.push_back(index);
             } else {
                 self.release(index, effects);
@@ -296,14 +308,15 @@ impl Confirmations {
     }
 
     /// Whether the policy requires the next unexpected result of this peer to be confirmed. A peer that was found to
-    /// differ is checked even after enough results of others were right, and so is a test that was `denied` something.
-    fn wants(&self, peer: &str, denied: bool) -> bool {
+    /// differ is checked even after enough results of others were right, and so is a result that `is_suspect`: a skip, which
+    /// would leave the run green, or the failure of a test that was denied something.
+    fn wants(&self, peer: &str, is_suspect: bool) -> bool {
         let differs = self
             .peers
             .get(peer)
             .is_some_and(|peer| peer.differences > 0);
         self.policy.one_more(self.confirmed)
-            || ((differs || denied) && self.policy != ConfirmFailures::Off)
+            || ((differs || is_suspect) && self.policy != ConfirmFailures::Off)
     }
 
     pub(super) fn has(&self, index: Index) -> bool {

@@ -1,24 +1,10 @@
 //! The inputs and effects of the scheduler's core.
 
-use actix::Message;
 use flotilla_execution::executor::{ExecutorEvent, ExecutorId, Lease, LeaseId};
-use flotilla_messages::{CaseId, Entry, EventKind, Place, StopReason, TestCase, Unrunnable};
+use flotilla_messages::{Entry, EventKind, Place, StopReason};
 
 use super::unable::Candidates;
 use crate::aggregator::AggregatorMsg;
-
-/// The case of a test, or why it has none; `None` if the reason is unknown.
-pub type ReadCase = Result<Box<TestCase>, Option<Box<Unrunnable>>>;
-
-/// The answer to [`Effect::ReadCase`].
-#[derive(Debug, Message)]
-#[rtype(result = "()")]
-pub struct CaseRead {
-    /// The test's number.
-    pub test: CaseId,
-    /// The case that was read, or the error.
-    pub case: ReadCase,
-}
 
 /// An input of the core.
 #[derive(Debug)]
@@ -51,8 +37,6 @@ pub enum Input {
     Candidates(Candidates),
     /// An event from an executor.
     Executor(ExecutorEvent),
-    /// The case of a test with a pending verdict was read.
-    CaseRead(CaseRead),
     /// Time has passed. Expected about ten times a second while there is more than one executor.
     Tick,
     /// Start no further tests, and end the running ones. A second input counts only if it is more urgent.
@@ -90,8 +74,6 @@ pub enum Effect {
     },
     /// Send this to the aggregator: events, attempts, verdicts, and as the last message [`AggregatorMsg::Over`].
     Tell(AggregatorMsg),
-    /// Read the case of this test, and answer with [`Input::CaseRead`].
-    ReadCase(CaseId),
     /// Report that tests are left, but no executor.
     Stuck {
         /// What happened to the last executor.

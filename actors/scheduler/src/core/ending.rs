@@ -70,7 +70,7 @@ impl SchedulerCore {
 
     /// Whether all tests were found and each has its verdict.
     pub(super) fn is_complete(&self) -> bool {
-        !self.work_left() && self.leases.live() == 0 && self.unrun.is_empty()
+        !self.work_left() && self.leases.live() == 0
     }
 
     /// Ends the run once nothing is left to wait for.
@@ -79,7 +79,7 @@ impl SchedulerCore {
             // This machine's tests end soon; peers get a little time to report what they had finished.
             let patient = !self.ending.is_patience_over(now);
             let runs_here = self.executors.local().any(|executor| executor.leased > 0);
-            self.unrun.is_empty() && !runs_here && (self.leases.live() == 0 || !patient)
+            !runs_here && (self.leases.live() == 0 || !patient)
         } else {
             self.is_complete()
         };

@@ -3,32 +3,29 @@
 //! If a peer cannot run a test, another executor tries. A test that no peer can run is an infrastructure error, unless a
 //! peer that is away may yet come back for it.
 //!
-//! If this machine cannot run a test, the test fails. A report contains the test's name, which is part of the test case,
-//! and making a test case reads files. So that verdict waits until the case was read on another thread
-//! ([`Effect::ReadCase`]), and the end of the run waits for the verdict. If the run stops, it waits only for a short time.
+//! A test that this machine cannot run is an infrastructure error too: a full disk says nothing about the engine.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use actix::Message;
-use flotilla_execution::executor::{ExecutorId, Failed, LeaseResult};
-use flotilla_messages::{Outcome, Place, Times, Why};
+use flotilla_execution::executor::ExecutorId;
+use flotilla_messages::{Place, Why};
 
 use super::SchedulerCore;
-use super::effect::{CaseRead, Effect};
+use super::effect::Effect;
 use super::leases::Leased;
 use super::table::Index;
-use crate::aggregator::Attempt;
 
 /// A peer that answers this many consecutive leases with
-/// [`LeaseResult::Unable`] gets no more tests.
+/// [`Unable`](flotilla_execution::executor::LeaseResult::Unable) gets no more tests.
 const MAX_UNABLE: u32 = 3;
 /// With more waiting tests that cannot be sent, peers cost more than they help: each is offered all of them.
 const MAX_UNSENT: usize = 1000;
 
 impl SchedulerCore {
-    /// Handles a test that an executor cannot run. If this machine cannot run it, the test fails, as it would without
-    /// peers.
+    /// Handles a test that an executor cannot run. If this machine cannot run it, it stays without a verdict, as it
+    /// would without peers.
     pub(super) fn was_unable(
         &mut self,
         leased: &Leased,
@@ -42,11 +39,14 @@ impl SchedulerCore {
                 self.leases.count_attempt(leased.index, leased.attempt);
                 return;
             }
-            let unrun = Unrun {
-                reason: format!("cannot run the test: {reason}"),
-                attempt: leased.attempt,
-            };
-            self.fails_unrun(leased.index, unrun, effects);
+            // The cause, such as a full disk, is usually that of many tests.
+            if !std::mem::replace(&mut self.refusals.has_refused_here, true) {
+                effects.push(Effect::notice(format!(
+                    "this machine cannot run a test: {reason}"
+                )));
+            }
+            let reason = format!("this machine cannot run it: {reason}");
+            effects.push(self.given_up(leased.index, reason));
             return;
         };
         let Some(executor) = self.executors.get_mut(leased.executor) else {
@@ -141,78 +141,13 @@ impl SchedulerCore {
             }
         }
     }
-
-    /// Ends this test without a result from an executor. The verdict follows once the test case was read.
-    fn fails_unrun(&mut self, index: Index, unrun: Unrun, effects: &mut Vec<Effect>) {
-        if self.take_verdict(index) {
-            let test = self.table.id(index);
-            self.unrun.insert(test, unrun);
-            effects.push(Effect::ReadCase(test));
-        }
-    }
-
-    /// Gives the verdict after the test case was read, or could not be read.
-    pub(super) fn case_read(
-        &mut self,
-        CaseRead { test, case }: CaseRead,
-        effects: &mut Vec<Effect>,
-    ) {
-        let Some(Unrun { reason, attempt }) = self.unrun.remove(&test) else {
-            return;
-        };
-        let failed = match case {
-            Ok(case) => Failed::new(*case, reason),
-            Err(Some(unrunnable)) => {
-                let name = unrunnable.name;
-                let id = unrunnable.id;
-                Failed {
-                    name,
-                    id,
-                    case: None,
-                    outcome: Outcome::Fail,
-                    reason,
-                    changed: Default::default(),
-                }
-            }
-            Err(None) => Failed::nameless(test, reason),
-        };
-        let ending = LeaseResult::Failed(Box::new(failed));
-        let attempt = Attempt {
-            ending,
-            place: Place::Local,
-            number: attempt,
-            times: Times::default(),
-        };
-        self.give_verdict(test, attempt, Vec::new(), None, effects);
-    }
-
-    /// Gives the verdicts without names if the run stops and the disk does not respond in time.
-    pub(super) fn give_up_reading(&mut self, now: Instant, effects: &mut Vec<Effect>) {
-        if !self.ending.is_patience_over(now) {
-            return;
-        }
-        while let Some(&test) = self.unrun.keys().next() {
-            self.case_read(
-                CaseRead {
-                    test,
-                    case: Err(None),
-                },
-                effects,
-            );
-        }
-    }
-}
-
-/// A verdict that waits for its test case.
-pub(super) struct Unrun {
-    reason: String,
-    /// The number of the test's last attempt, from 1.
-    attempt: u32,
 }
 
 /// Which executors were unable to run which tests, and the tests that wait for another executor.
 #[derive(Default)]
 pub(super) struct Refusals {
+    /// Whether this machine was unable to run a test.
+    has_refused_here: bool,
     reasons: BTreeMap<Index, BTreeMap<ExecutorId, String>>,
     /// Tests that wait for an executor that may run them, first come first. Suspects wait here too.
     waiting: VecDeque<Index>,

@@ -22,7 +22,7 @@ pub struct Machine {
 impl Machine {
     /// Inspects this machine. Reads the tables of a few libraries, which takes some milliseconds.
     pub fn detect() -> Self {
-        let own = std::env::current_exe()
+        let own = flotilla_os::machine::program_path()
             .ok()
             .and_then(|path| read_elf(&path).ok().flatten());
         let search = Search::new(Vec::new());

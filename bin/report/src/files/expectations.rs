@@ -4,7 +4,8 @@
 //! unexpected. Then a line changes only if all variants and modes that it covers ran and ended alike. Otherwise, a line for
 //! each variant is added, which overrides the other.
 //!
-//! A new list replaces what the file has, but loses nothing about tests that did not run to their end.
+//! A new list replaces what the file has, but loses nothing about tests that did not run to their end. A test that could
+//! not run is never written: the cause may be the machine's, and a line that skips the test would outlast it.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +18,7 @@ use flotilla_suites::{ListedEntry, ListedTest, TestPart, listed_key};
 
 use super::{ReportFile, outlook};
 use crate::context::Context;
-use crate::format::{clause, counted};
+use crate::format::counted;
 
 /// The first line of a new list.
 const HEADING: &str = "# Tests that did not pass, written by runner --write-expectations.";
@@ -31,11 +32,13 @@ pub struct Expectations {
     old: OldList,
     find: Box<FindListed>,
     cases: Arc<dyn Cases>,
-    /// The full names of the tests that skipped themselves.
+    /// The full names of the tests that skipped themselves, or could not run.
     skipped: BTreeSet<String>,
     tests: BTreeMap<String, BTreeMap<TestPart, Ended>>,
     /// The number of unexpected outcomes that are not written, since the list skips their tests.
     skipped_by_list: Cell<u64>,
+    /// The full names of the tests that could not run.
+    unrun: BTreeSet<String>,
     /// Whether later files of `--expectations` override the list.
     is_overridden: bool,
 }
@@ -69,6 +72,13 @@ impl OldList {
         }
     }
 
+    fn bytes(&self) -> &[u8] {
+        match self {
+            Self::Updated(bytes) => bytes,
+            Self::Replaced { text, .. } => text.as_bytes(),
+        }
+    }
+
     /// Whether the file is known to be a list, and not a test that was named by mistake.
     pub fn is_list(&self) -> bool {
         match self {
@@ -83,8 +93,6 @@ impl OldList {
 struct Ended {
     outcomes: BTreeSet<Outcome>,
     is_unexpected: bool,
-    /// Why it could not run. Only a list that skips it helps then.
-    not_run: Option<String>,
 }
 
 impl Expectations {
@@ -103,6 +111,7 @@ impl Expectations {
             skipped: BTreeSet::new(),
             tests: BTreeMap::new(),
             skipped_by_list: Cell::default(),
+            unrun: BTreeSet::new(),
             is_overridden: false,
         }
     }
@@ -117,7 +126,10 @@ impl Expectations {
     }
 
     fn add(&mut self, report: &TestReport) {
-        if report.outcome == Outcome::Skip {
+        if report.output.is_none() {
+            self.unrun.insert(key_of(&report.name));
+        }
+        if report.outcome == Outcome::Skip || report.output.is_none() {
             self.skipped.insert(key_of(&report.name));
             return;
         }
@@ -137,18 +149,11 @@ impl Expectations {
             .entry(part)
             .or_default();
         ended.is_unexpected |= report.counts_as_failure();
-        let all = report.attempts().map(|attempt| attempt.outcome);
-        if report.output.is_none() {
-            let why = report
-                .why
-                .as_deref()
-                .and_then(|why| why.lines().next())
-                .unwrap_or_default();
-            ended.not_run = Some(why.to_owned());
-        } else if report.flaky() && !report.fails_as_flaky {
+        if report.flaky() && !report.fails_as_flaky {
             ended.outcomes.insert(report.outcome);
         } else {
-            ended.outcomes.extend(all);
+            let run = report.attempts().filter(|attempt| attempt.output.is_some());
+            ended.outcomes.extend(run.map(|attempt| attempt.outcome));
         }
     }
 
@@ -181,7 +186,7 @@ impl Expectations {
         let outlook = if self.is_overridden {
             "may not pass, as later files of --expectations override this one".into()
         } else {
-            outlook(end, self.skipped_by_list.get())
+            outlook(end, self.skipped_by_list.get() + self.unrun.len() as u64)
         };
         match self.old {
             OldList::Updated(_) => {
@@ -299,6 +304,8 @@ impl Expectations {
                         .checked_sub(1)
                         .and_then(|index| lines.get_mut(index))
                     && let Ok(text) = std::str::from_utf8(line)
+                    // The list may have changed since the tree has read it.
+                    && text.contains(&entry.text)
                     && let Some(text) = with_new_outcomes(text, &ended.words())
                 {
                     *line = text.into_bytes();
@@ -313,12 +320,12 @@ impl Expectations {
                 [(_, first), ..]
                     if listed.entries.is_empty() && all_ended(parts, &listed.parts, first) =>
                 {
-                    added.push(format!("{name} {}", first.noted()));
+                    added.push(format!("{name} {}", first.words()));
                 }
                 _ => {
                     added.extend(
                         new.iter()
-                            .map(|(part, ended)| format!("{name} ({part}) {}", ended.noted())),
+                            .map(|(part, ended)| format!("{name} ({part}) {}", ended.words())),
                     );
                 }
             }
@@ -365,7 +372,6 @@ fn lines_of(name: &str, parts: &BTreeMap<TestPart, Ended>, has_other_mode: bool)
         {
             all.outcomes.extend(&ended.outcomes);
             all.is_unexpected |= ended.is_unexpected;
-            all.not_run = all.not_run.or_else(|| ended.not_run.clone());
         }
         all
     };
@@ -374,7 +380,7 @@ fn lines_of(name: &str, parts: &BTreeMap<TestPart, Ended>, has_other_mode: bool)
         (" strict", of_mode(Some(true))),
     ];
     let [(_, sloppy), (_, strict)] = &modes;
-    let ran = |ended: &Ended| !ended.outcomes.is_empty() || ended.not_run.is_some();
+    let ran = |ended: &Ended| !ended.outcomes.is_empty();
     let differ = ran(sloppy) && ran(strict) && sloppy.words() != strict.words();
     let listed = if differ || has_other_mode {
         Vec::from(modes)
@@ -383,7 +389,7 @@ fn lines_of(name: &str, parts: &BTreeMap<TestPart, Ended>, has_other_mode: bool)
     };
     let listed = listed.into_iter().filter(|(_, ended)| ended.is_notable());
     listed
-        .map(|(mode, ended)| format!("{name}{mode} {}", ended.noted()))
+        .map(|(mode, ended)| format!("{name}{mode} {}", ended.words()))
         .collect()
 }
 
@@ -391,7 +397,6 @@ impl Ended {
     /// True unless it only passed, as expected.
     fn is_notable(&self) -> bool {
         self.is_unexpected
-            || self.not_run.is_some()
             || self
                 .outcomes
                 .iter()
@@ -400,19 +405,11 @@ impl Ended {
 
     /// Returns the outcomes as a list has them.
     fn words(&self) -> String {
-        if self.not_run.is_some() {
-            return Outcome::Skip.to_string();
-        }
         self.outcomes
             .iter()
             .map(|outcome| outcome.as_str())
             .collect::<Vec<_>>()
             .join(" ")
-    }
-
-    /// Returns the outcomes, and why the test is skipped if it could not run.
-    fn noted(&self) -> String {
-        self.words() + &clause(" # ", self.not_run.as_ref(), "")
     }
 }
 
@@ -421,7 +418,7 @@ impl Reporter for Expectations {
         match &event.kind {
             EventKind::Finished(report) => self.add(report),
             EventKind::RunFinished(end) => match self.text(end) {
-                Some(text) => match self.file.write(&text) {
+                Some(text) => match self.file.update(self.old.bytes(), &text) {
                     Ok(()) => notice!("runner: {}", self.result(end)),
                     Err(error) => notice!("runner: {error}"),
                 },

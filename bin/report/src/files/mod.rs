@@ -14,6 +14,7 @@ mod error;
 pub mod expectations;
 pub mod json;
 pub mod junit;
+mod merging;
 pub mod regenerate;
 pub mod v8_logs;
 
@@ -441,6 +442,27 @@ impl ReportFile {
     /// [`ReportError`] with the system's error.
     pub fn write(&self, bytes: &[u8]) -> Result<(), ReportError> {
         self.write_with(bytes, Access::Usual)
+    }
+
+    /// Changes a file of lines from `old` to `new`, and keeps the changes that others have made to `old` meanwhile. If the
+    /// file is gone, it gets `new`.
+    ///
+    /// # Errors
+    /// [`ReportError`] with the system's error. The file then stays as it is.
+    pub fn update(&self, old: &[u8], new: &[u8]) -> Result<(), ReportError> {
+        let Target::Replaced(path) = &self.target else {
+            return self.write(new);
+        };
+        let _lock = merging::lock_directory_of(path);
+        let updated = merging::merged_with_file(path, old, new)
+            .and_then(|merged| replace(path, &merged, merging::access_of(path)?));
+        if let Err(source) = updated {
+            let error = ReportError::new(&self.path, source);
+            self.delivery.lose(&error);
+            return Err(error);
+        }
+        self.delivery.note_written(path);
+        Ok(())
     }
 
     /// Writes the whole file, and reports an error on standard error.

@@ -136,7 +136,7 @@ impl Regenerate {
                 (Outcome::Skip | Outcome::Crash | Outcome::Timeout, true) => continue,
                 (..) => {
                     let old = self.context.root.read(&path).unwrap_or_default();
-                    match update(case, output, &old, &self.context.root) {
+                    match update(case, output, report.outcome, &old, &self.context.root) {
                         Update::New(_) | Update::Left(_) if attempt.as_expected => {
                             self.leave(&report.name, FAILS);
                             continue;
@@ -232,7 +232,7 @@ impl Reporter for Regenerate {
 }
 
 /// Decides about a test's expected file; `old` is its current content.
-fn update(case: &TestCase, output: &Output, old: &[u8], root: &Path) -> Update {
+fn update(case: &TestCase, output: &Output, outcome: Outcome, old: &[u8], root: &Path) -> Update {
     let stream = match &case.judge {
         Judge::Template { .. }
         | Judge::Lines { .. }
@@ -249,7 +249,7 @@ fn update(case: &TestCase, output: &Output, old: &[u8], root: &Path) -> Update {
     if output.timed_out {
         return Update::Left("it timed out".into());
     }
-    if case.judge.crashed(output) {
+    if outcome == Outcome::Crash {
         return Update::Left("it crashed".into());
     }
     if stream.cut() > 0 {
@@ -422,7 +422,8 @@ mod tests {
     use std::os::unix::fs::{PermissionsExt, symlink};
 
     use flotilla_messages::{
-        Captured, Checks, Compare, Exit, ExitRule, Patterns, SkipRule, TemplateRules, TestName,
+        Captured, Checks, Compare, CrashRule, Exit, ExitRule, Patterns, SkipRule, TemplateRules,
+        TestName,
     };
     use proptest::prelude::*;
 
@@ -478,7 +479,8 @@ mod tests {
     }
 
     fn after(case: &TestCase, output: &Output, old: &str) -> Update {
-        update(case, output, old.as_bytes(), Path::new("/v8"))
+        let outcome = judge(&case.judge, output, Some(old.as_bytes())).outcome;
+        update(case, output, outcome, old.as_bytes(), Path::new("/v8"))
     }
 
     fn new(text: &str) -> Update {
@@ -510,6 +512,7 @@ mod tests {
 
     fn own(stream: Stream) -> TestCase {
         case(Judge::Checks(Checks {
+            crashes: CrashRule::Strict,
             exit: ExitRule::Code(0),
             compare: Some(Compare {
                 stream,

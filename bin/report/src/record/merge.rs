@@ -355,5 +355,9 @@ fn check_alike(parts: &[RunReader]) -> Result<(), RecordError> {
     same("selections of tests", &|part| {
         part.info().shard.as_ref()?;
         Some(part.info().selection.clone())
+    })?;
+    // If one checkout lacks a test that belongs to its shard, no shard has run that test.
+    same("tests that the shards have divided", &|part| {
+        part.info().shard.as_ref()?.divided.clone()
     })
 }

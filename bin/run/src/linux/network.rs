@@ -433,7 +433,7 @@ impl Network {
             engine,
             inputs: selection,
             cache: found.cache,
-            env: environment::for_peers(needs.request, needs.tree.keeps_lang()),
+            env: environment::for_peers(needs.request, needs.tree.environment_rules()),
             timeout: Duration::from_secs(
                 machines.peer_timeout.unwrap_or(DEFAULT_PEER_TIMEOUT).into(),
             ),

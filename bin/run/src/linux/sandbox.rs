@@ -161,7 +161,7 @@ impl SandboxedCommands {
     pub fn new(root: &TreeRoot, request: &Request) -> Self {
         let launcher = Launcher::new(
             ReadRoot::clone(root),
-            environment::for_sandbox(request, true),
+            environment::for_sandbox(request, environment::LISTING_RULES),
         );
         let shell = request.subject.shell.as_ref().map(PathBuf::from);
         Self {

@@ -279,7 +279,10 @@ fn list_processes(request: &Request, root: &TreeRoot) -> Box<dyn ListRunner> {
     if request.subject.sandbox {
         return Box::new(SandboxedCommands::new(root, request));
     }
-    let launcher = Launcher::new(ReadRoot::clone(root), environment::for_tests(request, true));
+    let launcher = Launcher::new(
+        ReadRoot::clone(root),
+        environment::for_tests(request, environment::LISTING_RULES),
+    );
     // Without a reaper, a warning says what may happen.
     let reaper = request.environment.program.path().map(reaper_command);
     Box::new(ListProcesses::new(launcher, reaper.unwrap_or_default()))

@@ -283,9 +283,9 @@ impl Execution<'_> {
             builtin: shell_command(program),
             reaper: Some(reaper_command(program)),
             env: if request.subject.sandbox {
-                environment::for_sandbox(request, products.keeps_lang())
+                environment::for_sandbox(request, products.environment_rules())
             } else {
-                environment::for_tests(request, products.keeps_lang())
+                environment::for_tests(request, products.environment_rules())
             },
             sandbox: executors.sandbox.take(),
             permits: network.permits(exec.max_heavy.into()),

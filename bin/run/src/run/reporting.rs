@@ -223,6 +223,12 @@ impl<'a> Reporting<'a> {
             by_module: products.scoring() == Some(Scoring::ByModule),
             ..context.recorded_in(run_info(request, &plan.selectors))
         };
+        // Each shard reruns its own failures.
+        if let Some(shard) = &mut info.shard
+            && plan.rerun.is_none()
+        {
+            shard.divided = Some(products.divided_tests());
+        }
         if products.scoring() == Some(Scoring::ByFeature) {
             info.proposed_features = Some(proposed_features(&plan.root, &request.subject));
         }

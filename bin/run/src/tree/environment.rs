@@ -3,6 +3,9 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
+use flotilla_messages::judge::{UBSAN_OPTIONS, halting_ubsan_options};
+use flotilla_suites::EnvironmentRules;
+
 use crate::request::Request;
 
 /// The variables by which GoogleTest would list or run fewer tests, or hide what they did. Those of Bazel are among
@@ -25,32 +28,47 @@ const GOOGLE_TEST_VARIABLES: [&str; 12] = [
 /// The start of the variables that are settings of the runner. They may hold tokens.
 const SETTINGS_PREFIX: &str = "FLOTILLA_RUNNER__";
 
-/// The environment of every test, and of commands that list tests: this process's, without the variables of GoogleTest, as the
+/// The rules for commands that list tests.
+pub const LISTING_RULES: EnvironmentRules = EnvironmentRules {
+    keeps_lang: true,
+    halts_ubsan: false,
+};
+
+/// The environment of every test: this process's, without the variables of GoogleTest, as the
 /// runner itself chooses the tests, and without `FLOTILLA_RUNNER__*`. Unless it is kept, LANG is English (V8 9.2
 /// `base_runner.py`).
-pub fn for_tests(request: &Request, keeps_lang: bool) -> Vec<(OsString, OsString)> {
+pub fn for_tests(request: &Request, rules: EnvironmentRules) -> Vec<(OsString, OsString)> {
     let is_removed = |name: &OsString| {
         GOOGLE_TEST_VARIABLES.iter().any(|removed| name == removed)
             || name
                 .as_encoded_bytes()
                 .starts_with(SETTINGS_PREFIX.as_bytes())
-            || !keeps_lang && name == "LANG"
+            || !rules.keeps_lang && name == "LANG"
     };
     let mut env: Vec<_> = request.environment.variables.to_vec();
     env.retain(|(name, _)| !is_removed(name));
-    if !keeps_lang {
+    if !rules.keeps_lang {
         env.push(("LANG".into(), "en_US.UTF-8".into()));
+    }
+    if rules.halts_ubsan {
+        let options = halting_ubsan_options(request.environment.text(UBSAN_OPTIONS));
+        env.retain(|(name, _)| name != UBSAN_OPTIONS);
+        env.push((UBSAN_OPTIONS.into(), options.into()));
     }
     env
 }
 
 /// The variables that tests on peers get: those that affect their output or that of sanitizers, and those of `--env`.
-pub fn for_peers(request: &Request, keeps_lang: bool) -> Vec<(String, String)> {
-    passed_on(request, &request.machines.env, keeps_lang)
+pub fn for_peers(request: &Request, rules: EnvironmentRules) -> Vec<(String, String)> {
+    passed_on(request, &request.machines.env, rules)
 }
 
 /// The variables that tests get away from this process's environment, with those that have these `names`.
-fn passed_on(request: &Request, names: &[String], keeps_lang: bool) -> Vec<(String, String)> {
+fn passed_on(
+    request: &Request,
+    names: &[String],
+    rules: EnvironmentRules,
+) -> Vec<(String, String)> {
     let is_sent = |name: &str| {
         name.starts_with("LC_")
             || name.ends_with("SAN_OPTIONS")
@@ -61,7 +79,7 @@ fn passed_on(request: &Request, names: &[String], keeps_lang: bool) -> Vec<(Stri
     let text = |(name, value): (OsString, OsString)| {
         Some((name.into_string().ok()?, value.into_string().ok()?))
     };
-    let env = for_tests(request, keeps_lang).into_iter().filter_map(text);
+    let env = for_tests(request, rules).into_iter().filter_map(text);
     let mut env: Vec<_> = env.filter(|(name, _)| is_sent(name)).collect();
     if !env.iter().any(|(name, _)| name == "LANG") {
         // A peer has a default, which an empty value replaces.
@@ -71,13 +89,13 @@ fn passed_on(request: &Request, names: &[String], keeps_lang: bool) -> Vec<(Stri
 }
 
 /// The environment in the sandbox: what tests on peers get, and where programs and libraries are on this machine.
-pub fn for_sandbox(request: &Request, keeps_lang: bool) -> Vec<(OsString, OsString)> {
+pub fn for_sandbox(request: &Request, rules: EnvironmentRules) -> Vec<(OsString, OsString)> {
     let names = [
         &request.machines.env[..],
         &["PATH".into(), "LD_LIBRARY_PATH".into()],
     ]
     .concat();
-    let set = passed_on(request, &names, keeps_lang)
+    let set = passed_on(request, &names, rules)
         .into_iter()
         .filter(|(name, value)| name != "LANG" || !value.is_empty());
     set.map(|(name, value)| (name.into(), value.into()))

@@ -85,8 +85,8 @@ pub fn coverage_dir(named: &Path) -> Result<PathBuf, PreparationError> {
     Ok(found)
 }
 
-/// Creates the directory for temporary files if it was named, and checks it if all tests will need it. Returns its path
-/// without links, because tests compare paths with what `realpath` returns.
+/// Creates the directory for temporary files if it was named, and checks it, except for V8's tests, which need none. Returns
+/// its path, if tests are to be told, without links, because tests compare paths with what `realpath` returns.
 ///
 /// # Errors
 /// No file can be written there.
@@ -94,20 +94,26 @@ pub fn temp_dir(
     invocation: &Invocation,
     root: &ReadRoot,
 ) -> Result<Option<PathBuf>, PreparationError> {
+    let features = TreeFeatures::at(root);
     let path = match &invocation.temp_dir {
         Some(named) => named.clone(),
-        None if TreeFeatures::at(root).supplies_temp_dirs => short_temp_dir(),
-        None => return Ok(None),
+        None if features.supplies_temp_dirs => short_temp_dir(),
+        None if features.guide == Some("v8") => return Ok(None),
+        None => {
+            // A test that needs the directory would fail as if its engine were broken.
+            let path = std::env::temp_dir();
+            try_writing(&path).map_err(|source| PreparationError::TempDir(path, source))?;
+            return Ok(None);
+        }
     };
-    match try_writing(&path, root) {
-        Ok(real) => Ok(Some(real)),
-        Err(source) => Err(PreparationError::TempDir(path, source)),
-    }
+    let real = refuse_links(root, &path)
+        .and_then(|()| std::fs::create_dir_all(&path))
+        .and_then(|()| try_writing(&path));
+    real.map(Some)
+        .map_err(|source| PreparationError::TempDir(path, source))
 }
 
-fn try_writing(dir: &Path, root: &ReadRoot) -> io::Result<PathBuf> {
-    refuse_links(root, dir)?;
-    std::fs::create_dir_all(dir)?;
+fn try_writing(dir: &Path) -> io::Result<PathBuf> {
     // Permissions do not tell: root has them all, even in /proc.
     let trial = dir.join(format!("flotilla-trial-{}", RunId::random()));
     let written = std::fs::File::create_new(&trial)?.write_all(b"x");

@@ -138,10 +138,14 @@ pub struct Conditions<'a> {
 }
 
 impl<'a> Conditions<'a> {
-    /// Takes the root and the environment from a request. `keeps_lang` is as in [`environment::for_tests`].
+    /// Takes the root and the environment from a request. `keeps_lang`: tests get the caller's LANG.
     pub fn new(request: &'a Request, keeps_lang: bool) -> Self {
         let variables = |keeps_lang| -> BTreeMap<String, String> {
-            environment::for_tests(request, keeps_lang)
+            let rules = flotilla_suites::EnvironmentRules {
+                keeps_lang,
+                halts_ubsan: false,
+            };
+            environment::for_tests(request, rules)
                 .into_iter()
                 .map(|(name, value)| (text(name), text(value)))
                 .collect()

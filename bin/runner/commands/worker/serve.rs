@@ -71,7 +71,7 @@ impl WorkerCommand {
         let jobs =
             u16::try_from(wanted_slots(self.jobs.map(usize::from)).get()).unwrap_or(u16::MAX);
         allow_open_files(1024 + 10 * u64::from(jobs));
-        let builtin = shell_command(&std::env::current_exe()?);
+        let builtin = shell_command(&flotilla_os::machine::program_path()?);
         let settings = WorkSettings {
             builtin,
             job_process: job_process_command(),

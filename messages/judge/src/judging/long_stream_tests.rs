@@ -2,8 +2,8 @@
 
 use flotilla_messages::judge::{HarnessReport, PhaseSigns};
 use flotilla_messages::{
-    Captured, Checks, Compare, ExitRule, Judge, Negative, Patterns, Phase, SkipRule, Stream,
-    TemplateRules, Uncaught,
+    Captured, Checks, Compare, CrashRule, ExitRule, Judge, Negative, Patterns, Phase, SkipRule,
+    Stream, TemplateRules, Uncaught,
 };
 use proptest::prelude::*;
 
@@ -95,6 +95,7 @@ fn checks() -> impl Strategy<Value = Judge> {
     (exit, compare, patterns(), patterns(), error, skip).prop_map(
         |(exit, compare, stdout, stderr, error, skip)| {
             Judge::Checks(Checks {
+                crashes: CrashRule::Strict,
                 exit,
                 compare,
                 stdout,
@@ -171,9 +172,11 @@ fn test262() -> impl Strategy<Value = Judge> {
     ]);
     (negative, any::<bool>(), harness, pattern, phases).prop_map(
         |(negative, asynchronous, harness, pattern, phases)| Judge::Test262 {
+            marks_end: !asynchronous,
             negative,
             asynchronous,
             uncaught: Uncaught {
+                aborts: false,
                 pattern: pattern.into(),
                 phases,
             },
@@ -235,6 +238,7 @@ fn stdout_checks(required: &str, forbidden: &str) -> Judge {
             .collect()
     };
     Judge::Checks(Checks {
+        crashes: CrashRule::Strict,
         exit: ExitRule::Any,
         compare: None,
         stdout: Patterns {

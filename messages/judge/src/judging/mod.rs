@@ -1,13 +1,15 @@
 //! From an output to a judgement: what all judges do, and the choice between them.
 
-use flotilla_messages::judge::{Compare, HarnessReport, Judge, Judgement, NodeJudge, Stream};
+use flotilla_messages::judge::{
+    Compare, END_MARK, HARNESS_LOADED, HarnessReport, Judge, Judgement, NodeJudge, Stream,
+};
 use flotilla_messages::{Exit, Outcome, Output};
 
 use crate::allocations::Allocations;
 use crate::checks::{self};
 use crate::printed::{Printed, TooLong, Watcher, line_reader};
 use crate::text::quoted;
-use crate::{exception, filecheck, grokdump, node, template, test262};
+use crate::{crash, exception, filecheck, grokdump, node, template, test262};
 
 /// Judges a test by all that it prints, even if only a part of that is kept.
 ///
@@ -90,8 +92,12 @@ impl<'a> Judging<'a> {
     ) -> Result<Judgement, TooLong> {
         // The order matters. A crash or a timeout stands whatever was printed, and even in a test that must fail. A test
         // that skips itself has not printed what it should, so it is not asked for that.
-        if self.judge.crashed(output) {
-            return Ok(because(Outcome::Crash, format!("ended by {}", output.exit)));
+        if crash::is_crash(self.judge, output, [stdout, stderr]) {
+            let why = match output.exit {
+                exit @ Exit::Code(0..) => format!("ended with {exit}"),
+                exit => format!("ended by {exit}"),
+            };
+            return Ok(because(Outcome::Crash, why));
         }
         if output.timed_out {
             return Ok(because(Outcome::Timeout, "exceeded the time limit"));
@@ -148,12 +154,17 @@ pub fn judge(judge: &Judge, output: &Output, expected: Option<&[u8]>) -> Judgeme
 
 /// Removes what was printed for the judge alone from an output that has been judged.
 pub fn remove_reports(judge: &Judge, output: &mut Output) {
-    if let Judge::Test262 {
-        harness: HarnessReport::Apart | HarnessReport::Joined,
-        ..
+    let Judge::Test262 {
+        harness, marks_end, ..
     } = judge
-    {
-        test262::remove_loaded_line(&mut output.stdout);
+    else {
+        return;
+    };
+    if *harness != HarnessReport::Silent {
+        test262::remove_mark(&mut output.stdout, HARNESS_LOADED);
+    }
+    if *marks_end {
+        test262::remove_mark(&mut output.stdout, END_MARK);
     }
 }
 
@@ -233,17 +244,16 @@ fn failure<'t>(
             negative,
             uncaught,
             harness,
+            marks_end,
             ..
         } => {
             let negative = negative.as_ref();
+            let completion = || match marks_end {
+                true => test262::early_end(exit, stdout),
+                false => stdout_lines(),
+            };
             test262::failure(
-                exit,
-                stdout,
-                stderr,
-                stdout_lines,
-                negative,
-                uncaught,
-                *harness,
+                exit, stdout, stderr, completion, negative, uncaught, *harness,
             )
         }
         Judge::Node(node) => node::failure(node, output, stdout, expected),

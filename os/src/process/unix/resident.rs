@@ -6,23 +6,27 @@ use std::ffi::OsString;
 use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::io::{ErrorKind, Write};
+use std::net::Shutdown;
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::Child;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use flotilla_messages::case::warm_answer;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::{Captured, Exit, Output, Warmth};
 use rustix::process::{Pid, Signal, kill_process_group};
 
-use super::worker::{Worker, drain, read_ready, wait};
+use super::worker::{Worker, drain, exit_from_status, read_ready, wait};
 use crate::process::output::{OutputSource, Stream};
 use crate::process::{Launch, Launcher, Limits, StopStage, StopSwitch};
 
 /// The maximum time for a read or write on its socket.
 const PATIENCE: Duration = Duration::from_secs(10);
+
+/// The time between two looks at whether an engine has ended.
+const END_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The process. It has the run's marker, so the reaper finds it, and it is killed when this is dropped.
 pub struct Resident {
@@ -39,26 +43,17 @@ pub struct Resident {
 }
 
 impl Resident {
-    /// Returns `kept` if it runs this command and was given fewer than `max_tests` tests, or else a new process.
+    /// Whether the process runs this command, and was given fewer than `max_tests` tests.
+    pub fn fits(&self, launch: Launch<'_>, max_tests: u32) -> bool {
+        let (argv, env, unset) = &self.command;
+        self.tests < max_tests && argv == launch.argv && env == launch.env && unset == launch.unset
+    }
+
+    /// Starts a process.
     ///
     /// # Errors
     /// The command cannot be started.
-    pub fn reuse(
-        kept: Option<Self>,
-        launcher: &Launcher,
-        launch: Launch<'_>,
-        max_tests: u32,
-    ) -> io::Result<Self> {
-        let fits = |kept: &Self| {
-            let (argv, env, unset) = &kept.command;
-            kept.tests < max_tests
-                && argv == launch.argv
-                && env == launch.env
-                && unset == launch.unset
-        };
-        if let Some(kept) = kept.filter(fits) {
-            return Ok(kept);
-        }
+    pub fn start(launcher: &Launcher, launch: Launch<'_>) -> io::Result<Self> {
         let (socket, theirs) = UnixStream::pair()?;
         socket.set_read_timeout(Some(PATIENCE))?;
         socket.set_write_timeout(Some(PATIENCE))?;
@@ -116,6 +111,48 @@ impl Worker {
         let output = self.answer(engine, file, limits, switch);
         switch.clock.forget();
         output
+    }
+
+    /// Ends the input of an engine, and returns how the engine ends then. Returns `None` if it exceeds the time limit or is
+    /// stopped.
+    pub fn retire(
+        &mut self,
+        mut engine: Resident,
+        limits: Limits,
+        switch: &StopSwitch,
+    ) -> Option<Output> {
+        let [out, err] = engine.sources().ok()?;
+        let mut long_out = |_: &[u8]| {};
+        let mut long_err = |_: &[u8]| {};
+        let mut streams = [
+            Stream::new(out, limits.cap, &mut long_out),
+            Stream::new(err, limits.cap, &mut long_err),
+        ];
+        engine.socket.shutdown(Shutdown::Write).ok()?;
+        let until = Instant::now() + limits.timeout;
+        let status = loop {
+            if let Some(status) = engine.child.try_wait().ok()? {
+                break status;
+            }
+            let ready = wait(None, switch, &streams, Some(END_POLL_INTERVAL)).ok()?;
+            if switch.stage() > StopStage::Run || Instant::now() > until {
+                return None;
+            }
+            read_ready(&mut streams, ready.streams, &mut self.buffer);
+        };
+        drain(
+            engine.socket.as_fd(),
+            switch,
+            &mut streams,
+            &mut self.buffer,
+        );
+        let [stdout, stderr] = streams.map(Stream::finish);
+        Some(Output {
+            exit: exit_from_status(status),
+            stdout,
+            stderr,
+            ..Output::default()
+        })
     }
 
     fn answer(

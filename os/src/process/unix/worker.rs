@@ -519,7 +519,7 @@ fn never_started() -> Ended {
     }
 }
 
-fn exit_from_status(status: ExitStatus) -> Exit {
+pub(super) fn exit_from_status(status: ExitStatus) -> Exit {
     match (status.code(), status.signal()) {
         (Some(code), _) => Exit::Code(code),
         (None, signal) => {

@@ -62,7 +62,11 @@ mod absent {
     }
 
     impl Resident {
-        pub fn reuse(_: Option<Self>, _: &Launcher, _: Launch<'_>, _: u32) -> io::Result<Self> {
+        pub fn fits(&self, _: Launch<'_>, _: u32) -> bool {
+            match *self {}
+        }
+
+        pub fn start(_: &Launcher, _: Launch<'_>) -> io::Result<Self> {
             Err(ErrorKind::Unsupported.into())
         }
     }
@@ -76,6 +80,10 @@ mod absent {
             _: &StopSwitch,
         ) -> Option<Output> {
             match *engine {}
+        }
+
+        pub fn retire(&mut self, engine: Resident, _: Limits, _: &StopSwitch) -> Option<Output> {
+            match engine {}
         }
 
         pub fn run_forked(

@@ -8,7 +8,7 @@ use std::path::{Component, Path};
 use collect::{Collector, Event};
 use memchr::{memchr_iter, memmem};
 
-mod collect;
+pub(crate) mod collect;
 mod lines;
 
 /// Reads the frontmatter of a test's source. A source without frontmatter gives empty fields.
@@ -19,12 +19,13 @@ mod lines;
 pub fn read(source: &[u8], quirks: Quirks) -> Result<Fields, FrontmatterError> {
     const OPEN: &[u8] = b"/*---";
     const CLOSE: &[u8] = b"---*/";
-    let Some(open) = memmem::find(source, OPEN) else {
+    let is_frontmatter = |open: &usize| quirks.greedy || !is_banner(&source[open + OPEN.len()..]);
+    let Some(open) = memmem::find_iter(source, OPEN).find(is_frontmatter) else {
         return Ok(Fields::default());
     };
     let first_line = 1 + memchr_iter(b'\n', &source[..open]).count();
     let rest = &source[open + OPEN.len()..];
-    let end = if quirks.lines {
+    let end = if quirks.greedy {
         memmem::rfind(rest, CLOSE)
     } else {
         memmem::find(rest, CLOSE)
@@ -140,9 +141,10 @@ pub struct Negative {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quirks {
     /// True to read the lines that test262-harness-py's `_monkeyYaml.py` reads instead of YAML: V8's expectations are
-    /// based on that reader. The frontmatter then extends to the last `---*/` of the file, and one without an end
-    /// counts as absent.
+    /// based on that reader. A frontmatter without an end then counts as absent.
     pub lines: bool,
+    /// True if the frontmatter extends from the first `/*---` to the last `---*/` of the file, as for V8's reader.
+    pub greedy: bool,
     /// True if `negative` may be the error's type alone, as it was until late 2016.
     pub bare_negative: bool,
 }
@@ -151,16 +153,24 @@ impl Quirks {
     /// No quirks: YAML, as test262 defines it.
     pub const NONE: Self = Self {
         lines: false,
+        greedy: false,
         bare_negative: false,
     };
     /// The quirks of V8's own reader.
     pub const V8: Self = Self {
         lines: true,
+        greedy: true,
         bare_negative: false,
+    };
+    /// The quirks for custom suites, whose tests may have any other comments.
+    pub const CUSTOM: Self = Self {
+        greedy: false,
+        ..Self::V8
     };
     /// The quirks of V8's reader in classic trees.
     pub const V8_CLASSIC: Self = Self {
         lines: true,
+        greedy: true,
         bare_negative: true,
     };
 }
@@ -198,6 +208,25 @@ pub enum IncludeError {
     /// The name is that of a link which leads out of the directory.
     #[error("the include '{0}' is a link out of harness/")]
     Link(String),
+}
+
+/// Whether a comment only begins like a frontmatter, as `/*--------*/` and `/*--- helpers ---*/` do. `rest` follows the
+/// first three dashes. A frontmatter has a key in lower case, or at least begins on a line of its own.
+fn is_banner(rest: &[u8]) -> bool {
+    let comment = &rest[..memmem::find(rest, b"*/").unwrap_or(rest.len())];
+    let has_key = |line: &[u8]| {
+        let line = line.trim_ascii_start();
+        let key = &line[..memchr::memchr(b':', line).unwrap_or(0)];
+        let is_of_key = |byte: &u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_' | b'-' | b'{' | b'"' | b'\'');
+        !key.is_empty() && key.trim_ascii_end().iter().all(is_of_key)
+    };
+    let mut lines = comment.split(|byte| matches!(byte, b'\n' | b'\r'));
+    let begins_below = lines
+        .clone()
+        .next()
+        .is_some_and(|first| first.trim_ascii().is_empty());
+    let is_block = begins_below && !comment.trim_ascii_start().starts_with(b"*");
+    comment.starts_with(b"-") || !(is_block || lines.any(has_key))
 }
 
 #[cfg(test)]

@@ -217,6 +217,7 @@ fn accepted(host: &str, error: &str, stderr: &str) -> Vec<Phase> {
     };
     let passes = |phase: &Phase| {
         let by = Judge::Test262 {
+            marks_end: false,
             negative: Some(Negative {
                 phase: *phase,
                 kind: error.into(),

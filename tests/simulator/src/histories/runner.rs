@@ -291,10 +291,6 @@ impl Runner {
                 StopExecutor { executor, .. } => Step::Proxy(executor, proxy::Input::Stop),
                 Tell(message) => Step::Aggregator(message),
                 Stuck { .. } => continue,
-                ReadCase(test) => panic!(
-                    "live lease: test {} gets a verdict without having run",
-                    test.0
-                ),
             });
         }
     }

@@ -30,6 +30,33 @@ fn a_test_that_skips_itself_on_a_peer_runs_here_as_well() {
     }
 }
 
+/// Regression: after 20 skips on both machines, a test that fails here was green because the peer had skipped it.
+#[test]
+fn skips_use_up_no_confirmations_and_are_confirmed_after_any_number_of_failures() {
+    for (earlier, last) in [
+        (Outcome::Skip, Outcome::Fail),
+        (Outcome::Fail, Outcome::Skip),
+    ] {
+        let enough = u64::from(AUTO_CONFIRMED);
+        let mut run = Run::new();
+        run.join(BOB, 1);
+        run.join(HERE, 1);
+        for test in 0..=enough {
+            let outcome = if test < enough { earlier } else { last };
+            // So that the peer gets the test.
+            run.set_credit(HERE, 0);
+            run.find(plain([test]));
+            run.set_credit(HERE, 1);
+            assert_eq!(
+                run.end_oldest(BOB, judged(outcome, 100)).verdicts(),
+                [],
+                "{test}"
+            );
+            run.end_oldest(HERE, judged(outcome, 100));
+        }
+    }
+}
+
 #[test]
 fn a_failure_on_a_peer_is_confirmed_here_before_it_counts() {
     for (here, verdict) in [

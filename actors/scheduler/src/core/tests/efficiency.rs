@@ -342,7 +342,7 @@ impl World {
                     self.last_verdict = self.now;
                 }
                 Effect::Tell(AggregatorMsg::Over { .. }) => self.over = true,
-                Effect::ReadCase(_) | Effect::Stuck { .. } => panic!("{effect:?}"),
+                Effect::Stuck { .. } => panic!("{effect:?}"),
                 _ => {}
             }
         }

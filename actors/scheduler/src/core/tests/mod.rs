@@ -265,13 +265,6 @@ impl Run {
         )
     }
 
-    fn read_case(&mut self, test: u64, case: ReadCase) -> Effects {
-        self.handle(Input::CaseRead(CaseRead {
-            test: CaseId(test),
-            case,
-        }))
-    }
-
     fn interrupt(&mut self, kill: bool) -> Effects {
         self.handle(Input::Stop {
             reason: Some(StopReason::Interrupted),

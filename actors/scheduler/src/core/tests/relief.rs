@@ -45,7 +45,9 @@ fn a_copy_that_cannot_run_here_leaves_the_one_that_runs() {
     assert_eq!(run.at(11_000).tick().leases(), [(3, 2, 2)]);
     let effects = run.at(11_001).answer(HERE, 3, unable());
     assert!(
-        !effects.contains(&Effect::ReadCase(CaseId(2))),
+        !effects
+            .iter()
+            .any(|effect| matches!(effect, Effect::Tell(AggregatorMsg::GivenUp(_)))),
         "{effects:?}"
     );
     let effects = run.at(11_002).end(BOB, 2, Outcome::Pass);

@@ -57,7 +57,6 @@ enum Step {
     Wait {
         millis: u64,
     },
-    Read,
     Stop {
         kill: bool,
     },
@@ -85,7 +84,6 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         1 => any_index().prop_map(|executor| Step::Recover { executor }),
         1 => any_index().prop_map(|lease| Step::Late { lease }),
         3 => (0..30_000_u64).prop_map(|millis| Step::Wait { millis }),
-        1 => Just(Step::Read),
     ];
     prop::collection::vec(step, 0..150)
 }
@@ -118,8 +116,6 @@ struct World {
     /// Number of reported attempts of each test that another one follows.
     again: BTreeMap<CaseId, u32>,
     reruns: Reruns,
-    /// Tests whose verdicts wait until their cases are read.
-    unread: Vec<CaseId>,
     limit: FailureLimit,
     /// Number of verdicts that count towards the limit.
     failures: u64,
@@ -163,7 +159,6 @@ impl World {
             over: None,
             again: BTreeMap::new(),
             reruns,
-            unread: Vec::new(),
             limit,
             failures: 0,
             given_up: 0,
@@ -268,11 +263,6 @@ impl World {
                     self.given_up += 1;
                     *self.results.entry(error.test).or_default() += 1;
                 }
-                Effect::ReadCase(test) => {
-                    assert!(!of_withdrawn, "a result of a withdrawn lease counts");
-                    assert!(!self.unread.contains(&test) && !self.results.contains_key(&test));
-                    self.unread.push(test);
-                }
                 Effect::Tell(AggregatorMsg::Event(EventKind::Stopping(
                     StopReason::TooManyFailures(_),
                 ))) => {
@@ -308,17 +298,6 @@ impl World {
             .is_some_and(|limit| self.failures >= limit.get())
     }
 
-    /// Reports that the case of the test that has waited longest cannot be read.
-    fn read_case(&mut self) {
-        if !self.unread.is_empty() {
-            let test = self.unread.remove(0);
-            self.handle(Input::CaseRead(CaseRead {
-                test,
-                case: Err(None),
-            }));
-        }
-    }
-
     fn assigned(&mut self, executor: ExecutorId, leases: Vec<Lease>) {
         assert!(!self.stopping, "a lease after the stop");
         let executor = self
@@ -326,7 +305,7 @@ impl World {
             .get_mut(&executor)
             .expect("a lease for nobody");
         for lease in leases {
-            let done = self.results.contains_key(&lease.test) || self.unread.contains(&lease.test);
+            let done = self.results.contains_key(&lease.test);
             assert!(!done, "a lease for a test that has its result");
             let twice = executor
                 .has
@@ -502,7 +481,6 @@ impl World {
                 self.now += Duration::from_millis(millis);
                 self.handle(Input::Tick);
             }
-            Step::Read => self.read_case(),
             Step::Stop { kill } => {
                 self.stopping = true;
                 self.handle(Input::Stop {
@@ -530,9 +508,6 @@ impl World {
                 self.step(Step::Wait { millis: 0 });
             }
         }
-        while !self.unread.is_empty() {
-            self.read_case();
-        }
     }
 
     /// Ends the run with local executors only: no peer ever answers again.
@@ -542,7 +517,6 @@ impl World {
             if self.over.is_some() {
                 return;
             }
-            self.read_case();
             match self
                 .leased()
                 .into_iter()
@@ -603,7 +577,7 @@ proptest! {
             world.step(step);
         }
         if alone { world.finish_alone() } else { world.finish() }
-        prop_assert_eq!(world.over, Some(0));
+        prop_assert_eq!(world.over, Some(world.given_up));
         prop_assert_eq!(world.results.len() as u64, world.known);
     }
 
@@ -617,7 +591,7 @@ proptest! {
             world.step(step);
         }
         world.finish_alone();
-        prop_assert_eq!((world.over, world.results.len() as u64), (Some(0), world.known));
+        prop_assert_eq!((world.over, world.results.len() as u64), (Some(world.given_up), world.known));
     }
 
     #[test]
@@ -652,7 +626,7 @@ proptest! {
             }
         }
         if alone { world.finish_alone() } else { world.finish() }
-        prop_assert_eq!(world.over, Some(world.known - world.results.len() as u64));
+        prop_assert_eq!(world.over, Some(world.known - world.results.len() as u64 + world.given_up));
         prop_assert!(world.stopping || world.results.len() as u64 == world.known);
     }
 
@@ -673,7 +647,7 @@ proptest! {
         }
         world.step(Step::Stop { kill: true });
         world.finish();
-        prop_assert_eq!(world.over, Some(world.known - world.results.len() as u64));
+        prop_assert_eq!(world.over, Some(world.known - world.results.len() as u64 + world.given_up));
     }
 }
 

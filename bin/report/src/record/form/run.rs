@@ -134,6 +134,9 @@ forms! {
         number: u32,
         /// The number of shards.
         count: u32,
+    } optional {
+        /// The number and a digest of the tests that all shards divide among them. A rerun of failures has none.
+        divided: Option<String>,
     }
 
     /// Commands for a shell that run the failed tests again.

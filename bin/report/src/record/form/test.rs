@@ -516,6 +516,8 @@ impl From<Output> for ProcessForm {
             source,
             stacks,
             baseline,
+            // The end of the run has it.
+            warm_crash: _,
         } = diagnosis.map(|boxed| *boxed).unwrap_or_default();
         let (exit_code, signal) = match exit {
             Exit::Code(code) => (Some(code.cast_unsigned()), None),
@@ -549,6 +551,7 @@ impl From<ProcessForm> for Output {
             source: form.source.map(Into::into),
             stacks: form.stacks.map(Into::into),
             baseline: form.baseline.and_then(|word| Comparison::from_word(&word)),
+            warm_crash: None,
         };
         Self {
             exit: form

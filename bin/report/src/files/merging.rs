@@ -1,0 +1,91 @@
+//! Updates a list that a person or another run may have changed since this run read it.
+
+use std::collections::HashSet;
+use std::fs::{File, TryLockError};
+use std::io;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use flotilla_os::Access;
+
+/// How long another run may take to update a list. A lock that is held for longer is not that of a run.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
+/// The time between two attempts to take the lock.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Keeps other runs from updating a file until the result is dropped. The lock is on the directory, because an update
+/// replaces the file. `None` if there is no such lock to be had, as on some file systems.
+pub(super) fn lock_directory_of(path: &Path) -> Option<File> {
+    let directory = File::open(path.parent()?).ok()?;
+    let until = Instant::now() + LOCK_TIMEOUT;
+    loop {
+        match directory.try_lock() {
+            Ok(()) => return Some(directory),
+            Err(TryLockError::WouldBlock) if Instant::now() < until => {
+                std::thread::sleep(POLL_INTERVAL);
+            }
+            Err(_) => return None,
+        }
+    }
+}
+
+/// Returns who may use the new version of a file: those who may use the old one.
+///
+/// # Errors
+/// The file is read-only.
+pub(super) fn access_of(path: &Path) -> io::Result<Access> {
+    match path.metadata().map(|found| found.permissions()) {
+        Ok(permissions) if permissions.readonly() => Err(io::Error::other("it is read-only")),
+        Ok(permissions) => Ok(Access::Like(permissions)),
+        Err(_) => Ok(Access::Usual),
+    }
+}
+
+/// Returns what a file is to have, if this run has changed its text from `old` to `new`.
+///
+/// # Errors
+/// The file exists but cannot be read, so that lines might be lost.
+pub(super) fn merged_with_file(path: &Path, old: &[u8], new: &[u8]) -> io::Result<Vec<u8>> {
+    match flotilla_os::read(path) {
+        Ok(current) => Ok(merged(old, new, &current)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(new.to_vec()),
+        Err(error) => Err(error),
+    }
+}
+
+/// Returns `current` without the lines that `new` has removed from `old`, and followed by those that it has added. The order
+/// of a list's lines has no meaning.
+fn merged(old: &[u8], new: &[u8], current: &[u8]) -> Vec<u8> {
+    if current == old || current == new {
+        return new.to_vec();
+    }
+    let [in_old, in_new, in_current] =
+        [old, new, current].map(|text| lines(text).collect::<HashSet<_>>());
+    let kept = lines(current).filter(|line| in_new.contains(line) || !in_old.contains(line));
+    let added = lines(new).filter(|line| !in_old.contains(line) && !in_current.contains(line));
+    let mut text = Vec::new();
+    for line in kept.chain(added) {
+        text.extend_from_slice(line);
+        text.push(b'\n');
+    }
+    text
+}
+
+fn lines(text: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let with_ends = text.split_inclusive(|byte| *byte == b'\n');
+    with_ends.map(|line| line.strip_suffix(b"\n").unwrap_or(line))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_changes_of_both_sides_are_kept() {
+        let old = b"a FAIL\nb FAIL\nc FAIL\n";
+        let new = b"a CRASH\nb FAIL\nc FAIL\nd FAIL\ne FAIL\n";
+        let current = b"# by hand\na FAIL\nc FAIL\ne FAIL\nf SKIP";
+        let text = String::from_utf8(merged(old, new, current)).unwrap();
+        assert_eq!(text, "# by hand\nc FAIL\ne FAIL\nf SKIP\na CRASH\nd FAIL\n");
+    }
+}

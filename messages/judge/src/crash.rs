@@ -1,0 +1,217 @@
+//! Tells a crash from a failure. A crash never passes a test that must fail, and a known failure does not excuse it.
+
+use std::ops::RangeInclusive;
+use std::sync::LazyLock;
+
+use flotilla_messages::{CrashRule, Exit, ExitRule, Judge, NodeJudge, Outcome, Output};
+use regex::Regex;
+
+use crate::printed::Printed;
+use crate::text::{constant_regex, pattern_of};
+
+/// The exit codes of a shell whose child has ended by a signal: 128 and the number of that.
+const CHILD_SIGNALLED: RangeInclusive<i32> = 129..=159;
+/// The ends by `abort`: SIGABRT, the same in a shell's child, and Windows' STATUS_STACK_BUFFER_OVERRUN.
+const ABORTS: [Exit; 3] = [
+    Exit::Signal(6),
+    Exit::Code(134),
+    Exit::Code(0xC000_0409_u32.cast_signed()),
+];
+
+/// The report of a sanitizer. That of UndefinedBehaviorSanitizer may lack its name, and interpreters speak of a "runtime
+/// error" too, so it needs a place in native code.
+static SANITIZER: LazyLock<Regex> = LazyLock::new(|| {
+    let named = "(?:ERROR|WARNING|FATAL|SUMMARY): [A-Za-z]+Sanitizer:|Sanitizer: ?(?:CHECK failed|DEADLYSIGNAL)";
+    let native = "c|cc|cpp|cxx|m|mm|rs|zig|h|hh|hpp|hxx|inc|inl|ipp|tcc|def|l|y";
+    let place = format!(r"\.(?:{native}):[0-9]+(?::[0-9]+)?|<unknown>");
+    let colours = r"(?:\x1b\[[0-9;]*m)*";
+    constant_regex(&format!(
+        "{named}|(?:{place}):{colours} {colours}runtime error: "
+    ))
+});
+
+/// A failed assertion of C, or a panic of Rust. The words "Assertion failed" alone are also those of `console.assert`.
+static ASSERTION: LazyLock<Regex> = LazyLock::new(|| {
+    let forms = [
+        // glibc
+        r":[0-9]+:.*: Assertion [`'].*' failed\.",
+        // musl
+        r"Assertion failed: .* \([^ ]+: [^ ]+: [0-9]+\)",
+        // The BSDs, macOS and Windows
+        r"Assertion failed: .*, file .*, line [0-9]+",
+        r"thread '.*'(?: \([0-9]+\))? panicked at ",
+    ];
+    constant_regex(&forms.join("|"))
+});
+
+/// Returns the rule of a judge. Node's has a rule of its own.
+fn rule(judge: &Judge) -> CrashRule {
+    match judge {
+        Judge::Checks(checks) => checks.crashes,
+        Judge::Test262 { uncaught, .. } if uncaught.aborts => CrashRule::AbortFails,
+        Judge::Test262 { .. } => CrashRule::Strict,
+        _ => CrashRule::V8,
+    }
+}
+
+/// Returns the patterns that [`is_crash`] looks for in both streams.
+pub(super) fn searched(judge: &Judge) -> Vec<String> {
+    match rule(judge) {
+        CrashRule::V8 => Vec::new(),
+        _ => vec![pattern_of(&SANITIZER), pattern_of(&ASSERTION)],
+    }
+}
+
+/// Whether a process has crashed. One that timed out has not.
+pub(super) fn is_crash(judge: &Judge, output: &Output, streams: [&Printed<'_>; 2]) -> bool {
+    // A test that ends well may print any words, for example if it is about them.
+    if output.timed_out || output.exit.success() {
+        return false;
+    }
+    let wanted = match judge {
+        Judge::Node(node) => return is_crash_of_node(node, output.exit),
+        Judge::Checks(checks) => checks.exit,
+        _ => ExitRule::Any,
+    };
+    let rule = rule(judge);
+    if rule == CrashRule::V8 {
+        return output.crashed();
+    }
+    let reports = |pattern: &Regex| streams.iter().any(|stream| stream.shows(pattern));
+    if reports(&SANITIZER) {
+        return true;
+    }
+    let is_abort = is_abort(output.exit);
+    if is_abort && wanted == ExitRule::Abort {
+        return false;
+    }
+    let is_excused = match (wanted, output.exit) {
+        (ExitRule::Code(wanted), Exit::Code(code)) if wanted == code => true,
+        _ => is_abort && rule == CrashRule::AbortFails,
+    };
+    reports(&ASSERTION) || (is_violent(output.exit) && !is_excused)
+}
+
+/// Node's runner takes every signal for a crash, except in a terminal.
+fn is_crash_of_node(judge: &NodeJudge, exit: Exit) -> bool {
+    let template = judge.template.as_ref();
+    let in_terminal = template.is_some_and(|template| template.terminal);
+    !in_terminal && (matches!(exit, Exit::Signal(_)) || exit.is_exception())
+}
+
+/// Whether a process has ended by `abort`, also if it is a script that has started the one which did.
+pub fn is_abort(exit: Exit) -> bool {
+    ABORTS.contains(&exit)
+}
+
+/// Whether a signal that has ended a test with this outcome is a fault. It is not if that is how the engine fails.
+pub fn is_unmeant_end(judge: &Judge, outcome: Outcome) -> bool {
+    outcome == Outcome::Crash || rule(judge) == CrashRule::V8
+}
+
+/// Whether a signal or an exception has ended a process, also if it is a script that has started the one which ended so.
+pub(super) fn is_violent(exit: Exit) -> bool {
+    match exit {
+        Exit::Signal(_) => true,
+        Exit::Code(code) => {
+            exit.is_exception() || is_abort(exit) || CHILD_SIGNALLED.contains(&code)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flotilla_messages::{Captured, Checks};
+
+    use super::*;
+    use crate::Judging;
+
+    const ABORT: Exit = Exit::Signal(6);
+    const REPORTS: [&str; 11] = [
+        "parser.y:12:3: runtime error: shift exponent 32 is too large",
+        "\x1b[1mvm.c:3:5:\x1b[1m\x1b[31m runtime error: \x1b[1m\x1b[0mdivision by zero",
+        "AddressSanitizer:DEADLYSIGNAL",
+        "==7==ERROR: AddressSanitizer: heap-use-after-free on address 0x1",
+        "SUMMARY: UndefinedBehaviorSanitizer: undefined-behavior a.c:1:2 in",
+        "src/vm.c:12:3: runtime error: signed integer overflow",
+        "qjs: quickjs.c:2183: JS_FreeRuntime: Assertion `list_empty(&rt->gc_obj_list)' failed.",
+        "Assertion failed: n > 0 (vm.c: run: 12)",
+        "Assertion failed: (n > 0), function run, file vm.c, line 12.",
+        "thread 'main' panicked at src/vm.rs:10:5:",
+        "thread 'main' (4711) panicked at src/vm.rs:10:5:",
+    ];
+
+    fn judge_of(crashes: CrashRule, exit: ExitRule) -> Judge {
+        Judge::Checks(Checks {
+            crashes,
+            exit,
+            ..Checks::default()
+        })
+    }
+
+    fn outcome(crashes: CrashRule, wanted: ExitRule, exit: Exit, printed: &str) -> Outcome {
+        let output = Output::for_tests(printed, exit);
+        crate::judge(&judge_of(crashes, wanted), &output, None).outcome
+    }
+
+    #[test]
+    fn a_report_is_a_crash_unless_the_exit_code_is_0() {
+        for report in REPORTS {
+            let with = |rule, code| outcome(rule, ExitRule::Any, Exit::Code(code), report);
+            assert_eq!(with(CrashRule::Strict, 1), Outcome::Crash, "{report}");
+            assert_eq!(with(CrashRule::AbortFails, 1), Outcome::Crash, "{report}");
+            assert_eq!(with(CrashRule::Strict, 0), Outcome::Pass, "{report}");
+            assert_eq!(with(CrashRule::V8, 1), Outcome::Pass, "{report}");
+        }
+    }
+
+    #[test]
+    fn the_errors_of_scripts_are_no_reports() {
+        for text in [
+            "Assertion failed: the sum is 5",
+            "a.lox:3:1: runtime error: undefined variable",
+            "==7==WARNING: AddressSanitizer failed to allocate 0x10000000000 bytes",
+        ] {
+            let found = outcome(CrashRule::Strict, ExitRule::Failure, Exit::Code(1), text);
+            assert_eq!(found, Outcome::Pass, "{text}");
+        }
+    }
+
+    #[test]
+    fn an_abort_is_a_crash_unless_it_is_wanted_or_the_way_to_fail() {
+        use CrashRule::{AbortFails, Strict, V8};
+        use Outcome::{Crash, Fail, Pass};
+        let [sanitizer, assertion] = [REPORTS[3], REPORTS[6]];
+        for (rule, wanted, exit, printed, expected) in [
+            (Strict, ExitRule::Failure, ABORT, "", Crash),
+            (Strict, ExitRule::Failure, Exit::Code(134), "", Crash),
+            (Strict, ExitRule::Code(134), Exit::Code(134), "", Pass),
+            (V8, ExitRule::Code(0), ABORT, assertion, Fail),
+            (AbortFails, ExitRule::Failure, ABORT, "", Pass),
+            (AbortFails, ExitRule::Failure, ABORT, assertion, Crash),
+            (AbortFails, ExitRule::Failure, Exit::Code(139), "", Crash),
+            (Strict, ExitRule::Abort, ABORT, assertion, Pass),
+            (Strict, ExitRule::Abort, ABORT, sanitizer, Crash),
+            (Strict, ExitRule::Abort, Exit::Signal(11), "", Crash),
+            (Strict, ExitRule::Abort, Exit::Code(1), "", Fail),
+        ] {
+            let found = outcome(rule, wanted, exit, printed);
+            assert_eq!(found, expected, "{rule:?} {wanted:?} {exit} {printed}");
+        }
+    }
+
+    #[test]
+    fn a_report_is_found_in_the_part_of_a_stream_that_is_not_kept() {
+        let filler = "noise\n".repeat(1000);
+        let judge = judge_of(CrashRule::Strict, ExitRule::Failure);
+        for report in REPORTS {
+            let mut output = Output::for_tests("", Exit::Code(1));
+            output.stderr = Captured::whole(format!("{filler}{report}\n{filler}"));
+            let mut judging = Judging::new(&judge, None);
+            judging.stderr.read(&output.stderr.bytes);
+            output.stderr.cut_to(100);
+            let outcome = judging.judge(&output).unwrap().outcome;
+            assert_eq!(outcome, Outcome::Crash, "{report}");
+        }
+    }
+}

@@ -1,0 +1,276 @@
+//! Engines that could be taken for better than they are, or for worse.
+
+use std::fs;
+
+use support::runs::text;
+use support::{Fixture, runner_path, says};
+
+use super::project::{Defect, ENGINE, Project};
+
+#[test]
+fn the_mark_of_the_end_changes_no_test() {
+    let project = Project::new();
+    fs::remove_dir_all(project.tree.path("test")).unwrap();
+    let names = "Object.getOwnPropertyNames(globalThis).sort().join()";
+    let tests = [
+        ("comment", "", "assert(true) // no line break follows"),
+        ("print", "", "print = null; Object.freeze(globalThis);"),
+        ("assert", "", "var assert = 1;"),
+        ("unfinished-line", "", "write('no line break follows');"),
+        (
+            "directive",
+            "flags: [noStrict]",
+            "'use strict'; assert((function () { return this; })() === undefined);",
+        ),
+        (
+            "line",
+            "flags: [noStrict]",
+            r"assert(/:4:\d+/.test(new Error().stack));",
+        ),
+        (
+            "words",
+            "",
+            "print('==1==ERROR: AddressSanitizer: no'); printErr(\"thread 'a' panicked at a.rs:1:1:\");",
+        ),
+        ("raw", "flags: [raw]", "quit(0); throw 1;"),
+        (
+            "names-marked",
+            "flags: [noStrict]",
+            &format!("print({names});"),
+        ),
+        (
+            "names-unmarked",
+            "flags: [noStrict]\nnegative: {phase: runtime, type: TypeError}",
+            &format!("print({names}); null.a;"),
+        ),
+    ];
+    for (name, matter, code) in tests {
+        project.test(name, matter, code);
+    }
+    let ran = project.run(&["--show-output=all"]);
+    says(&ran, 0, &["15 tests: 15 passed"]);
+    let stdout = ran.stdout();
+    assert!(!stdout.contains("Test262:End"), "{stdout}");
+    let lists: Vec<&str> = stdout
+        .lines()
+        .filter(|line| line.contains(",Array,"))
+        .collect();
+    assert!(
+        matches!(lists[..], [marked, unmarked] if marked == unmarked),
+        "{lists:#?}"
+    );
+}
+
+#[test]
+fn a_host_that_cannot_mark_modules_says_so_and_one_that_cannot_mark_scripts_is_refused() {
+    let project = Project::new();
+    let check = || {
+        project
+            .tree
+            .subcommand(&["host", "check", ENGINE, "--host", "host.toml"])
+    };
+    says(&check(), 0, &["yes  a module proves"]);
+    let in_place = |section: &str| {
+        let args = "['--test262', '%{compiled}', '--module', '%{test}']";
+        project.tree.file(
+            "host.toml",
+            format!("extends = 'builtin'\n[{section}]\nargs = {args}\nfile = '%{{harness}}'"),
+        );
+    };
+    in_place("module");
+    says(&check(), 0, &["modules are unproved"]);
+    in_place("script");
+    says(&check(), 2, &["%{mark}"]);
+}
+
+#[test]
+fn a_known_name_does_not_save_an_engine_its_trials() {
+    let project = Project::new();
+    let drops_options =
+        r#"for word; do case $word in -*) ;; *) set -- "$@" "$word";; esac; shift; done"#;
+    for name in ["qjs", "jsc", "boa"] {
+        let script = format!(
+            "#!/bin/sh\n{drops_options}\n{} shell \"$@\" | cat\n",
+            runner_path()
+        );
+        project.tree.program(name, script);
+        let ran = project
+            .tree
+            .subcommand(&["--shell", &format!("./{name}"), "language/sum"]);
+        says(&ran, 5, &["does not fail a failing script"]);
+    }
+    let ran = project.tree.subcommand(&["host", "check", "./qjs"]);
+    says(&ran, 1, &["fails its test: the shell exits with 0"]);
+    project.tree.file("quits.js", "quit(0)");
+    let ran = project
+        .tree
+        .subcommand(&["--extra-flags=quits.js", "language/sum"]);
+    says(&ran, 5, &["does not load on this shell"]);
+}
+
+#[test]
+fn a_leak_of_a_warm_engine_shows_although_a_later_test_has_cost_that_engine() {
+    let project = Project::new();
+    project.test("verbose", "flags: [noStrict]", "print('x'.repeat(100000));");
+    let leaks = Defect {
+        before: "sum = (a, b) => (later(86), a + b);",
+        after: "[ $code = 86 ] && kill -ABRT $$",
+    };
+    project.build(ENGINE, leaks);
+    let options = ["--warm=9", "--warm-check=0", "-j1", "--order=listed"];
+    let ran = project.run(&[&options[..], &["language/sum", "language/verbose"]].concat());
+    says(&ran, 5, &["SIGABRT"]);
+}
+
+#[test]
+fn an_engine_that_aborts_after_each_error_needs_a_host_that_says_so() {
+    let project = Project::new();
+    let aborts = Defect {
+        after: "[ $code = 1 ] && kill -ABRT $$",
+        ..Defect::default()
+    };
+    project.build(ENGINE, aborts);
+    let tree = &project.tree;
+    let words = [
+        "--shell",
+        ENGINE,
+        "--expectations",
+        "known.txt",
+        "language/negative",
+        "language/known",
+    ];
+    says(
+        &tree.subcommand(&words),
+        5,
+        &["it aborts after an uncaught exception"],
+    );
+    says(
+        &tree.subcommand(&["host", "init", ENGINE, "-o", "own.toml"]),
+        0,
+        &[],
+    );
+    let ran = tree.subcommand(&[&words[..], &["--host", "own.toml"]].concat());
+    says(&ran, 0, &["1 passed, 1 failed as expected"]);
+}
+
+/// Returns a project with one suite of shell scripts, which has these further lines in its `suite.toml`.
+pub fn suite(lines: &str, tests: &[(&str, &str)]) -> Fixture {
+    let tree = Fixture::empty();
+    let start = "kind = 'files'\nfiles = '**/*.sh'\ncommand = 'sh {file}'";
+    tree.file("test/s/suite.toml", format!("{start}\n{lines}"));
+    for (name, script) in tests {
+        tree.file(&format!("test/s/{name}.sh"), script);
+    }
+    tree
+}
+
+#[test]
+fn a_suite_says_what_an_abort_means() {
+    for (judge, code, words) in [
+        ("exit-code = 'failure'", 1, "CRASH"),
+        ("exit-code = 'any'", 1, "CRASH"),
+        ("exit-code = 'failure'\nabort = 'fail'", 0, "1 passed"),
+        ("abort = 'fail'", 1, "got FAIL"),
+        ("exit-code = 'abort'", 0, "1 passed"),
+    ] {
+        let tree = suite(&format!("[judge]\n{judge}"), &[("a", "kill -ABRT $$")]);
+        says(&tree.run(&[]), code, &[words]);
+    }
+}
+
+#[test]
+fn the_options_of_the_user_and_of_the_suite_follow_halt_on_error() {
+    for (lines, wanted) in [
+        ("", "halt_on_error=1:a=1"),
+        ("env.UBSAN_OPTIONS = 'b=1'", "halt_on_error=1:b=1"),
+    ] {
+        let tree = suite(lines, &[("a", &format!("[ $UBSAN_OPTIONS = {wanted} ]"))]);
+        let status = tree
+            .command(&[])
+            .env("UBSAN_OPTIONS", "a=1")
+            .output()
+            .unwrap()
+            .status;
+        assert!(status.success(), "{wanted}");
+    }
+    let v8 = Fixture::with(&[("a", r#"[ -z "$UBSAN_OPTIONS" ]"#)]);
+    assert!(
+        v8.command(&[])
+            .env_remove("UBSAN_OPTIONS")
+            .output()
+            .unwrap()
+            .status
+            .success()
+    );
+}
+
+#[test]
+fn an_update_takes_no_output_of_a_crash() {
+    let script = "echo new; echo '==1==ERROR: AddressSanitizer: SEGV' >&2; exit 1";
+    let tree = suite(
+        "[judge]\nexit-code = 'any'\nexpected = '{dir}/{name}.out'",
+        &[("a", script)],
+    );
+    tree.file("test/s/a.out", "old\n");
+    says(&tree.run(&["--update"]), 1, &["s/a crashed"]);
+    assert_eq!(text(&tree, "test/s/a.out"), "old\n");
+}
+
+#[test]
+fn a_ruler_is_no_frontmatter() {
+    let ruler = "#/*----------*/\n#/*--- helpers ---*/\n#/*--- ---*/\n";
+    let negative = format!(
+        "{ruler}: <<END\n/*---\nnegative:\n  type: TypeError\n---*/\nEND\n{ruler}echo TypeError; exit 1"
+    );
+    let tree = suite(
+        "[judge]\ntest262 = true",
+        &[("plain", ruler), ("negative", &negative)],
+    );
+    says(&tree.run(&[]), 0, &["2 passed"]);
+}
+
+#[test]
+fn init_takes_only_a_program_that_runs_javascript_and_writes_what_it_has() {
+    let tree = Fixture::empty();
+    let checkout = support::test262::checkout();
+    support::copy(&checkout.root(), &tree.path("test262"));
+    tree.program("hermes-lit.in", "#!/bin/sh\necho @SOURCE_DIR@\n");
+    let build = |own: &str| {
+        let script = format!(
+            "#!/bin/sh\nexec {} shell -e '{own}' \"$@\"\n",
+            runner_path()
+        );
+        tree.program("build/myjs", script);
+    };
+    build("var $262 = { gc() {} };");
+    tree.file("test262/test/language/gc.js", "$262.gc();");
+    let ran = tree.subcommand(&["init"]);
+    says(
+        &ran,
+        0,
+        &[
+            "hermes-lit.in does not run",
+            "shell = \"build/myjs\"",
+            "host = \"host.toml\"",
+        ],
+    );
+    says(&tree.subcommand(&["language/gc"]), 0, &["2 passed"]);
+    build("var $262 = {};");
+    says(&tree.subcommand(&["language/gc"]), 1, &["2 failed"]);
+}
+
+#[test]
+fn init_finds_no_engine_in_a_program_that_only_has_the_name_of_its_project() {
+    let tree = Fixture::empty();
+    let name = tree
+        .root()
+        .file_name()
+        .unwrap()
+        .to_str()
+        .unwrap()
+        .to_owned();
+    tree.program(&name, "#!/bin/sh\nexec cat \"$@\"\n");
+    let ran = tree.subcommand(&["init"]);
+    assert!(ran.all().contains("found no engine"), "{}", ran.all());
+    assert!(!tree.path("runner.toml").exists());
+}

@@ -1,0 +1,124 @@
+//! Lists that change during a run, that are about other tests, or that come from other runners.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+
+use support::runs::text;
+use support::says;
+
+use super::engines::suite;
+use super::project::{Defect, ENGINE, Project};
+
+const UPDATE: [&str; 4] = [
+    "--expectations",
+    "known.txt",
+    "--write-expectations",
+    "known.txt",
+];
+
+#[test]
+fn no_line_is_lost_whatever_happens_to_a_list_during_the_run() {
+    for (change, wanted) in [
+        (
+            "echo 's/later SKIP' >>known.txt",
+            "s/b FAIL # why\ns/later SKIP\ns/a FAIL\n",
+        ),
+        ("rm known.txt", "s/b FAIL # why\ns/a FAIL\n"),
+        (": >known.txt", "s/a FAIL\n"),
+    ] {
+        let tree = suite("", &[("a", &format!("{change}; exit 1")), ("b", "exit 1")]);
+        tree.file("known.txt", "s/b FAIL # why\n");
+        says(&tree.subcommand(&UPDATE), 1, &[]);
+        assert_eq!(text(&tree, "known.txt"), wanted, "{change}");
+    }
+}
+
+#[test]
+fn a_list_that_is_made_read_only_during_the_run_keeps_its_lines_and_its_mode() {
+    let tree = suite("", &[("a", "chmod a-w known.txt; exit 1"), ("b", "exit 1")]);
+    tree.file("known.txt", "s/b FAIL\n");
+    says(&tree.subcommand(&UPDATE), 5, &["it is read-only"]);
+    assert_eq!(text(&tree, "known.txt"), "s/b FAIL\n");
+    assert_eq!(
+        fs::metadata(tree.path("known.txt"))
+            .unwrap()
+            .permissions()
+            .mode()
+            & 0o222,
+        0
+    );
+}
+
+#[test]
+fn a_test_that_could_not_run_is_not_listed() {
+    let tree = suite("setup = 'false'", &[("a", "")]);
+    tree.file("known.txt", "# none\n");
+    says(&tree.subcommand(&UPDATE), 1, &["does not mend 1 test"]);
+    assert_eq!(text(&tree, "known.txt"), "# none\n");
+}
+
+#[test]
+fn one_line_names_the_suites_of_a_list_that_are_not_in_the_run() {
+    let tree = suite("", &[("a", "")]);
+    support::copy(&tree.path("test/s"), &tree.path("test/other"));
+    tree.file("known.txt", "other/a PASS\nabsent/a FAIL\n");
+    let line = "known.txt also names tests of suites that are not in this run: other\n";
+    for (tests, is_named) in [(&["s"][..], true), (&["s/a"], false), (&[], false)] {
+        let ran = tree.subcommand(&[tests, &["--expectations", "known.txt"]].concat());
+        assert_eq!(ran.stderr().contains(line), is_named, "{}", ran.all());
+    }
+}
+
+#[test]
+fn the_exit_codes_of_javascriptcore_tell_an_abort_from_an_exception() {
+    let project = Project::new();
+    let aborts = Defect {
+        after: "has KNOWN && kill -ABRT $$",
+        ..Defect::default()
+    };
+    project.build(ENGINE, aborts);
+    for (listed, code) in [(3, 1), (134, 0)] {
+        let list = format!("---\ntest/language/known.js:\n  default: {listed}\n");
+        project.tree.file("expectations.yaml", list);
+        says(
+            &project.run(&["language/known", "--expectations", "expectations.yaml"]),
+            code,
+            &[],
+        );
+    }
+}
+
+#[test]
+fn the_flags_of_javascriptcore_go_to_the_tests_of_their_features() {
+    let project = Project::new();
+    project.test("temporal", "features: [Temporal]", "");
+    project
+        .tree
+        .file("config.yaml", "flags:\n  Temporal: useTemporal\n");
+    for (test, has_flag) in [("language/temporal", true), ("language/sum", false)] {
+        let listed = project.run(&[test, "--skip-list", "config.yaml", "--list-format=json"]);
+        assert_eq!(
+            listed.stdout().contains("--useTemporal=1"),
+            has_flag,
+            "{}",
+            listed.all()
+        );
+    }
+}
+
+#[test]
+fn hermes_skips_by_platform_and_by_any_part_of_a_path() {
+    let project = Project::new();
+    let list = r#"{"skip_list": ["test/language/sum.js", "anguage/mod", "mjsunit/a.js"], "lazy_skip_list": ["test262/"],
+        "unsupported_features": ["retired"],
+        "platform_skip_list": {"linux": [{"paths": ["test262/test/language/gc"]}], "win32": ["test262/"]}}"#;
+    project.tree.file("skiplist.json", list);
+    let ran = project.run(&["--list", "--skip-list", "skiplist.json"]);
+    assert_eq!(
+        ran.stderr(),
+        "runner: warning: skiplist.json:1: 'lazy_skip_list' is not read\n"
+    );
+    let left =
+        ["jobs", "known", "negative"].map(|name| format!("test262/language/{name} (default)\n"));
+    assert_eq!(ran.stdout(), left.concat());
+}

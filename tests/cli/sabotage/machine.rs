@@ -1,0 +1,93 @@
+//! Machines that lack something. That is no verdict, and no smaller run.
+
+use std::fs;
+
+use support::runs::text;
+use support::{Ran, runner_path, says};
+
+use super::engines::suite;
+use super::project::{ENGINE, Project};
+
+#[test]
+fn a_missing_temporary_directory_gives_no_verdict_and_changes_no_list() {
+    let project = Project::new();
+    let tree = &project.tree;
+    tree.file("no-directory", "");
+    let before = text(tree, "known.txt");
+    for more in [&[][..], &["--expectations", "known.txt"]] {
+        let mut command = tree.in_environment(runner_path());
+        command.args([
+            "--shell",
+            ENGINE,
+            "--host",
+            "host.toml",
+            "--write-expectations",
+            "known.txt",
+        ]);
+        command.args(more).current_dir(tree.root());
+        let ran = Ran(command
+            .env("TMPDIR", tree.path("no-directory"))
+            .output()
+            .unwrap());
+        says(&ran, 5, &["TMPDIR", "Not a directory"]);
+        assert_eq!(text(tree, "known.txt"), before);
+    }
+}
+
+#[test]
+#[ignore = "needs namespaces"]
+fn tests_run_without_proc() {
+    let project = Project::new();
+    let mut command = project.tree.in_environment("unshare");
+    command.args([
+        "--map-root-user",
+        "--mount",
+        "sh",
+        "-c",
+        "mount -t tmpfs none /proc && exec \"$@\"",
+        "sh",
+    ]);
+    command.args([
+        runner_path(),
+        "--no-network",
+        "language/negative",
+        "language/jobs",
+    ]);
+    let ran = Ran(command.current_dir(project.tree.root()).output().unwrap());
+    says(&ran, 0, &["2 passed"]);
+}
+
+#[test]
+fn shards_that_have_divided_different_tests_are_not_merged() {
+    let tree = suite("", &[("a", ""), ("b", ""), ("c", ""), ("data/d", "")]);
+    let shard = |number: &str| {
+        tree.subcommand(&[
+            "--shard",
+            &format!("{number}/2"),
+            "--events",
+            &format!("{number}.ndjson"),
+        ]);
+    };
+    let merge = || tree.subcommand(&["runs", "merge", "1.ndjson", "2.ndjson"]);
+    shard("1");
+    shard("2");
+    says(&merge(), 0, &[]);
+    fs::rename(tree.path("test/s/data"), tree.path("test/s/moved")).unwrap();
+    shard("2");
+    says(
+        &merge(),
+        2,
+        &["the tests that the shards have divided differ"],
+    );
+}
+
+#[test]
+fn a_test_that_needs_a_missing_temporary_directory_is_not_listed_as_a_failure() {
+    let tree = suite("", &[("a", "mktemp")]);
+    let mut command = tree.command(&["--write-expectations", "known.txt"]);
+    command
+        .current_dir(tree.root())
+        .env("TMPDIR", tree.path("missing"));
+    says(&Ran(command.output().unwrap()), 5, &["TMPDIR"]);
+    assert_eq!(text(&tree, "known.txt"), "");
+}

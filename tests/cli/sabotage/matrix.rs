@@ -1,0 +1,324 @@
+//! Each fault of an engine against each way to run: the exit code and every report must be red.
+
+use std::fs::{self, File};
+
+use support::machine::Machine;
+use support::runs::{lines, text};
+use support::{Ran, add_words, json, runner_path, until};
+
+use super::project::{Defect, ENGINE, Project, SHELL_COPY};
+
+/// The options that write all reports. The events come last.
+const REPORTS: [&str; 8] = [
+    "--junit",
+    "r.xml",
+    "--logfile",
+    "r.tap",
+    "--json-report",
+    "r.json",
+    "--events",
+    "r.ndjson",
+];
+/// The options of the list that knows the one failure of a healthy engine.
+const KNOWN: [&str; 2] = ["--expectations", "known.txt"];
+
+/// Ends `sum` with the right result, and the engine with the exit code 86 after the test.
+const ENDS_LATER: &str = "sum = (a, b) => (later(86), a + b);";
+
+/// A row of the matrix.
+#[derive(Clone, Copy, Default)]
+struct Fault {
+    name: &'static str,
+    defect: Defect,
+    /// The test that meets the fault; empty for all tests.
+    test: &'static str,
+    /// The words by which a run must name the fault.
+    words: &'static str,
+}
+
+const fn fault(
+    name: &'static str,
+    [before, after]: [&'static str; 2],
+    test: &'static str,
+    words: &'static str,
+) -> Fault {
+    let defect = Defect { before, after };
+    Fault {
+        name,
+        defect,
+        test,
+        words,
+    }
+}
+
+#[rustfmt::skip]
+const FAULTS: [Fault; 16] = [
+    fault("a wrong result", ["sum = () => 5;", ""], "sum", "Test262Error"),
+    fault("an abort after the right output", [ENDS_LATER, "[ $code = 86 ] && kill -ABRT $$"], "sum", "SIGABRT"),
+    fault("a segfault after the right output", [ENDS_LATER, "[ $code = 86 ] && kill -SEGV $$"], "sum", "SIGSEGV"),
+    fault(
+        "a sanitizer's report after the right output",
+        [ENDS_LATER, r"[ $code = 86 ] && printf '==1==ERROR: LeakSanitizer: detected memory leaks\n    #0 0x1 in f a.c:1\n' >&2"],
+        "sum",
+        "LeakSanitizer",
+    ),
+    fault(
+        "undefined behaviour, after which the engine goes on",
+        [ENDS_LATER, "[ $code = 86 ] && echo 'a.c:1:2: runtime error: overflow' >&2 && case $UBSAN_OPTIONS in halt_on_error=1*) ;; *) code=0; esac"],
+        "sum",
+        "runtime error",
+    ),
+    fault("an abort after the expected error", ["", "has NEGATIVE && kill -ABRT $$"], "negative", "SIGABRT"),
+    fault("a segfault in a wrapper's child after the expected error", ["", "has NEGATIVE && code=139"], "negative", "CRASH"),
+    fault(
+        "a panic after the expected error",
+        ["", r#"has NEGATIVE && printf "thread 'main' panicked at vm.rs:1:2:\nno frame\n" >&2 && code=101"#],
+        "negative",
+        "no frame",
+    ),
+    fault("a silent exit halfway", ["sum = () => quit(0);", ""], "sum", "before the end of the test"),
+    fault("a silent exit halfway through a module", ["sum = () => quit(0);", ""], "module", "before the end of the test"),
+    fault("a lost $262 function", ["delete $262.gc;", ""], "gc", "not a function"),
+    fault("lost promise jobs", ["Promise.prototype.then = () => {};", ""], "jobs", "AsyncTestComplete"),
+    fault("a hang", ["sum = () => quit(86);", "[ $code = 86 ] && exec tail -f /dev/null"], "sum", "TIMEOUT"),
+    fault("a swallowed exit code", ["sum = () => 5;", "code=0"], "sum", "does not fail a failing script"),
+    fault("an abort in the place of a known failure", ["", "has KNOWN && kill -ABRT $$"], "known", "SIGABRT"),
+    fault(
+        "a sanitizer's report in the place of a known failure",
+        ["", r"has KNOWN && printf '==1==ERROR: AddressSanitizer: heap-use-after-free on 0x1\n    #0 0x1 in f a.c:1\n' >&2"],
+        "known",
+        "heap-use-after-free",
+    ),
+];
+
+/// What a way to run has come to. Its reports are in the files of [`REPORTS`].
+struct Ended {
+    /// `None` if the runner goes on.
+    exit_code: Option<i32>,
+    printed: String,
+}
+
+impl From<Ran> for Ended {
+    fn from(ran: Ran) -> Self {
+        Self {
+            exit_code: ran.code(),
+            printed: ran.all(),
+        }
+    }
+}
+
+impl Ended {
+    /// Returns each reader's name, and whether it sees a green run.
+    fn colours(&self, project: &Project) -> Vec<(&'static str, bool)> {
+        let tree = &project.tree;
+        let junit = text(tree, "r.xml");
+        let mut colours = vec![
+            (
+                "JUnit",
+                !junit.contains("<failure") && !junit.contains("<error"),
+            ),
+            ("TAP", !text(tree, "r.tap").contains("not ok")),
+            (
+                "JSON",
+                json(&tree.path("r.json"))["conclusion"]["exit_code"] == 0,
+            ),
+        ];
+        // A replay writes no events.
+        let last_event = lines(&text(tree, "r.ndjson")).pop();
+        colours.extend(last_event.map(|event| ("events", event["conclusion"] == "passed")));
+        colours.extend(self.exit_code.map(|code| ("exit code", code == 0)));
+        colours
+    }
+}
+
+/// Checks a column. `run` gets the words that select tests, after the engine has got its fault.
+fn check(project: &Project, run: impl Fn(&[&str]) -> Ended) {
+    let healthy = run(&[]);
+    let colours = healthy.colours(project);
+    assert!(
+        colours.iter().all(|(_, is_green)| *is_green),
+        "{colours:?}\n{}",
+        healthy.printed
+    );
+
+    let mut wrong = Vec::new();
+    for fault in FAULTS {
+        let test = format!("language/{}", fault.test);
+        if !project.tree.path(&format!("test/{test}.js")).exists() {
+            continue;
+        }
+        project.build(ENGINE, fault.defect);
+        let timeout = if fault.words == "TIMEOUT" { "1" } else { "60" };
+        let ended = run(&[&test, "--timeout", timeout]);
+        let mut green = ended.colours(project);
+        green.retain(|(_, is_green)| *is_green);
+        if !green.is_empty() {
+            wrong.push(format!(
+                "GREEN: {}: {green:?}\n{}",
+                fault.name, ended.printed
+            ));
+        } else if !ended.printed.contains(fault.words) {
+            wrong.push(format!("UNNAMED: {}\n{}", fault.name, ended.printed));
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// Checks a column in which one run with these options does all.
+fn check_with(project: &Project, options: &[&str]) {
+    check(project, |tests| {
+        project.run(&[tests, &REPORTS, options].concat()).into()
+    });
+}
+
+#[test]
+fn plain() {
+    let project = Project::new();
+    fs::remove_file(project.tree.path("test/language/known.js")).unwrap();
+    check_with(&project, &[]);
+}
+
+#[test]
+fn with_known_failures() {
+    check_with(&Project::new(), &KNOWN);
+}
+
+#[test]
+fn after_the_list_was_written_on_the_healthy_engine() {
+    let project = Project::new();
+    project.run(&["--write-expectations", "written.txt"]);
+    check_with(&project, &["--expectations", "written.txt"]);
+}
+
+#[test]
+fn with_a_healthy_baseline() {
+    let project = Project::new();
+    let baseline = Defect {
+        after: "# An earlier build.",
+        ..Defect::default()
+    };
+    project.build("before", baseline);
+    check_with(&project, &["--baseline", "before", "--baseline-ok"]);
+}
+
+#[test]
+fn with_retries() {
+    check_with(&Project::new(), &[KNOWN, ["--retries", "1"]].concat());
+}
+
+#[test]
+fn warm() {
+    let project = Project::new();
+    check_with(&project, &[KNOWN, ["--warm=4", "--warm-check=0"]].concat());
+}
+
+#[test]
+fn in_shards_that_are_merged() {
+    let project = Project::new();
+    check(&project, |tests| {
+        for (shard, log) in [("1/2", "1.ndjson"), ("2/2", "2.ndjson")] {
+            project.run(&[tests, &KNOWN, &["--shard", shard, "--events", log]].concat());
+        }
+        let merged = project
+            .tree
+            .subcommand(&["runs", "merge", "1.ndjson", "2.ndjson"]);
+        assert!(merged.all().contains("Merged into run"), "{}", merged.all());
+        replay(&project)
+    });
+}
+
+#[test]
+fn in_a_replay() {
+    let project = Project::new();
+    check(&project, |tests| {
+        project.run(&[tests, &KNOWN].concat());
+        replay(&project)
+    });
+}
+
+/// Replays the last run.
+fn replay(project: &Project) -> Ended {
+    project
+        .tree
+        .subcommand(&[&["runs", "replay"][..], &REPORTS[..6]].concat())
+        .into()
+}
+
+/// Checks a column in which all tests run on other machines.
+fn check_elsewhere(home: &Machine, machines: &[&str]) {
+    let project = Project::new();
+    // These machines confine a test to the files that they get, so the built-in shell must be among those.
+    fs::copy(runner_path(), project.tree.path(SHELL_COPY)).unwrap();
+    let engine = ["--shell", ENGINE, "--host", "host.toml", "--local-jobs=0"];
+    check(&project, |tests| {
+        let mut command = project.tree.in_environment(runner_path());
+        add_words(
+            &mut command,
+            &[tests, &engine, &KNOWN, &REPORTS, machines].concat(),
+        );
+        command
+            .current_dir(project.tree.root())
+            .env("FLOTILLA_HOME", home.path(""));
+        Ran(command.env_remove("LD_LIBRARY_PATH").output().unwrap()).into()
+    });
+}
+
+#[test]
+fn on_a_peer() {
+    let peer = Machine::new();
+    let own = Machine::new();
+    peer.done(&["approve", &own.pem()]);
+    own.done(&["approve", &peer.pem()]);
+    peer.start(&[]);
+    check_elsewhere(&own, &["--peer", &peer.ports().unwrap().work.to_string()]);
+}
+
+#[test]
+fn on_a_launched_worker() {
+    let own = Machine::new();
+    let store = own.path("store");
+    let worker = format!("{} worker -j2 --store {}", runner_path(), store.display());
+    check_elsewhere(&own, &["--launch", &worker]);
+}
+
+#[test]
+fn in_a_round_of_watch() {
+    const WAITING: &str = "Waiting for the engine or a test to change";
+    let project = Project::new();
+    let tree = &project.tree;
+    check(&project, |tests| {
+        // The watch begins with a healthy engine, and the engine with the fault is built while it waits.
+        fs::rename(tree.path(ENGINE), tree.path("next")).unwrap();
+        project.build(ENGINE, Defect::default());
+        let printed = File::create(tree.path("printed")).unwrap();
+        let mut command = tree.in_environment(runner_path());
+        command.args([
+            "--watch",
+            "--shell",
+            ENGINE,
+            "--host",
+            "host.toml",
+            "--no-network",
+        ]);
+        command
+            .args(tests)
+            .args(KNOWN)
+            .args(REPORTS)
+            .current_dir(tree.root());
+        let mut child = command
+            .stdout(printed.try_clone().unwrap())
+            .stderr(printed)
+            .spawn()
+            .unwrap();
+        let has_waited = |count| text(tree, "printed").matches(WAITING).count() >= count;
+        until("the first round ends", || has_waited(1));
+        fs::rename(tree.path("next"), tree.path(ENGINE)).unwrap();
+        until("the second round ends", || has_waited(2));
+        child.kill().unwrap();
+        child.wait().unwrap();
+        Ended {
+            exit_code: None,
+            printed: text(tree, "printed"),
+        }
+    });
+}

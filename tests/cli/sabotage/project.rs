@@ -1,0 +1,107 @@
+//! A small test262 with an engine in which faults can be planted.
+
+use std::fs;
+
+use support::{Fixture, Ran, runner_path};
+
+/// The path of the engine.
+pub const ENGINE: &str = "harness/myjs";
+/// Where the engine looks first for the program with the built-in shell. Other machines get the harness.
+pub const SHELL_COPY: &str = "harness/runner";
+
+/// The host of the engine. A warm engine gives each test a realm with the engine's own function.
+const HOST: &str = r#"extends = "builtin"
+[warm]
+args = ["--test262", "%{compiled-harness}"]
+harness = """
+for (var line; (line = /^([0-9]+) (.*)/.exec(readline())); ) {
+  var realm = $262.createRealm(), code = 0;
+  realm.global.sum = sum;
+  try { (0, eval)(read(line[2])).forEach((source) => realm.evalScript(source)); } catch (error) { code = 1; }
+  print("Flotilla:Done:" + line[1] + ":" + code);
+}"""
+file = '["%{quoted-harness}", "%{quoted-strict}%{quoted-test}"]'
+"#;
+
+/// The tests: name, frontmatter and code. Only `known` fails on a healthy engine.
+const TESTS: [(&str, &str, &str); 6] = [
+    ("sum", "flags: [noStrict]", "assert(sum(2, 2) === 4);"),
+    (
+        "module",
+        "flags: [module]",
+        "await 0; assert(sum(2, 2) === 4);",
+    ),
+    ("gc", "flags: [noStrict]", "$262.gc();"),
+    (
+        "jobs",
+        "flags: [noStrict, async]",
+        "Promise.resolve().then($DONE);",
+    ),
+    (
+        "negative",
+        "flags: [noStrict]\nnegative: {phase: parse, type: SyntaxError}",
+        "var NEGATIVE = ;",
+    ),
+    ("known", "flags: [noStrict]", "var KNOWN; assert(false);"),
+];
+
+/// What is wrong with an engine. The default is a healthy one.
+#[derive(Clone, Copy, Default)]
+pub struct Defect {
+    /// JavaScript that runs before each test. It may replace `sum`, or use `later(CODE)` to exit after the test.
+    pub before: &'static str,
+    /// A shell command that runs after the engine has ended with `$code`. `has WORD` looks into the test.
+    pub after: &'static str,
+}
+
+/// A checkout of test262 with an engine and its host.
+pub struct Project {
+    pub tree: Fixture,
+}
+
+impl Project {
+    /// Creates the project with a healthy engine, and with a list that knows its one failure.
+    pub fn new() -> Self {
+        let tree = support::test262::checkout();
+        fs::remove_dir_all(tree.path("test")).unwrap();
+        tree.file("host.toml", HOST);
+        tree.file("known.txt", "language/known FAIL\n");
+        let project = Self { tree };
+        for (name, matter, code) in TESTS {
+            project.test(name, matter, code);
+        }
+        project.build(ENGINE, Defect::default());
+        project
+    }
+
+    /// Writes the test `language/NAME`.
+    pub fn test(&self, name: &str, matter: &str, code: &str) {
+        let text = format!("/*---\n{matter}\n---*/\n{code}");
+        self.tree.file(&format!("test/language/{name}.js"), text);
+    }
+
+    /// Replaces an engine as a linker does. It is a script around the built-in shell.
+    pub fn build(&self, path: &str, Defect { before, after }: Defect) {
+        let script = format!(
+            r#"#!/bin/sh
+real='{} shell'
+[ -x {SHELL_COPY} ] && real='{SHELL_COPY} shell'
+for file; do :; done
+has() {{ grep -qs "$1" "$file"; }}
+$real -e 'var sum = (a, b) => a + b, later = (code) => {{ setTimeout(() => quit(code)); }}; {before}' "$@"
+code=$?
+{after}
+exit $code
+"#,
+            runner_path()
+        );
+        self.tree.program("linking", script);
+        fs::rename(self.tree.path("linking"), self.tree.path(path)).unwrap();
+    }
+
+    /// Runs tests on the engine with its host.
+    pub fn run(&self, words: &[&str]) -> Ran {
+        let engine = ["--shell", ENGINE, "--host", "host.toml", "--no-network"];
+        self.tree.subcommand(&[&engine, words].concat())
+    }
+}
