@@ -30,6 +30,15 @@ fn a_roll_of_a_submodule_that_the_good_commit_lacks_is_found() {
 }
 
 #[test]
+fn a_submodule_that_the_engine_loads_is_not_taken_for_a_harness() {
+    Project::new(&format!(
+        "{LIB}; git submodule -q add ../lib; git -C lib checkout -q old; engine SUM=4; commit good c2
+         {USES_LIB}; commit uses c4; git -C lib checkout -q main; commit bug c6"
+    ))
+    .finds_the_bug();
+}
+
+#[test]
 fn a_submodule_that_was_removed_renamed_or_vendored_since_is_there_in_old_commits() {
     for later in [
         "git rm -qf lib; engine SUM=5; commit removes",

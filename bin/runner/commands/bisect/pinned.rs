@@ -52,6 +52,8 @@ pub struct Pinned {
     built: BTreeSet<PathBuf>,
     /// The untracked copies of tests and harnesses that the tests run instead of the tracked originals.
     copies: BTreeSet<PathBuf>,
+    /// The paths that these built files name. A submodule that has one of them is a library of the engine.
+    named_by_engine: BTreeSet<PathBuf>,
     /// The engine, which is not pinned wherever it is.
     shell: Option<PathBuf>,
     /// The extensions of the files that are not pinned in directories.
@@ -99,6 +101,11 @@ impl Pinned {
             pinned.add_case(case, tests, top, tracked);
         }
         pinned.add_copies(tracked);
+        for engine in pinned.built.iter().chain(&pinned.shell) {
+            pinned
+                .named_by_engine
+                .extend(mentions::in_script(engine, &tests.root));
+        }
         pinned
     }
 
@@ -231,7 +238,9 @@ impl Pinned {
     pub fn add_possible_harnesses(&mut self, files: &BTreeSet<PathBuf>) -> Vec<PathBuf> {
         let mut added = Vec::new();
         for file in files {
-            if self.covers(file) || self.is_following(file.extension()) {
+            let is_below = |path: &PathBuf| path != file && path.starts_with(file);
+            let is_library = self.named_by_engine.iter().any(is_below);
+            if is_library || self.covers(file) || self.is_following(file.extension()) {
                 continue;
             }
             self.doubtful.insert(file.clone());
