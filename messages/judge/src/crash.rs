@@ -87,6 +87,10 @@ pub(super) fn is_crash(judge: &Judge, output: &Output, streams: [&Printed<'_>; 2
     }
     let is_excused = match (wanted, output.exit) {
         (ExitRule::Code(wanted), Exit::Code(code)) if wanted == code => true,
+        // A suite's program may exit with any number, and this one fails its test anyway.
+        (ExitRule::Code(_), Exit::Code(code)) if CHILD_SIGNALLED.contains(&code) && !is_abort => {
+            true
+        }
         _ => is_abort && rule == CrashRule::AbortFails,
     };
     reports(&ASSERTION) || (is_violent(output.exit) && !is_excused)
@@ -186,6 +190,8 @@ mod tests {
             (Strict, ExitRule::Failure, ABORT, "", Crash),
             (Strict, ExitRule::Failure, Exit::Code(134), "", Crash),
             (Strict, ExitRule::Code(134), Exit::Code(134), "", Pass),
+            (Strict, ExitRule::Code(0), Exit::Code(139), "", Fail),
+            (Strict, ExitRule::Failure, Exit::Code(143), "", Crash),
             (V8, ExitRule::Code(0), ABORT, assertion, Fail),
             (AbortFails, ExitRule::Failure, ABORT, "", Pass),
             (AbortFails, ExitRule::Failure, ABORT, assertion, Crash),
