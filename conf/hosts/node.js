@@ -5,6 +5,7 @@ const vm = require("vm");
 const fs = require("fs");
 const path = require("path");
 
+const mainGlobal = globalThis;
 const exit = process.exit.bind(process);
 const define = (object, name, value) =>
   Reflect.defineProperty(object, name, { value, writable: true, enumerable: false, configurable: true });
@@ -241,6 +242,8 @@ function run(file, harness, strict, test) {
   evaluate(harness, file, { filename: "harness" });
   noteStacks();
   if (test !== undefined) evaluate(strict + test, file, { filename: file, lineOffset: strict ? -1 : 0 });
+  // Bun needs this name after the script, and a test may have deleted it.
+  if (!("globalThis" in mainGlobal)) define(mainGlobal, "globalThis", mainGlobal);
 }
 
 function evaluate(source, file, place) {

@@ -86,8 +86,12 @@ def run_plainly(args, path, is_strict, directory):
         script = '"use strict";\n' * is_strict + harness + "\n" + source
         write(directory, "main.js", script if runtime is None else f"(0, eval)({json.dumps(script)});")
         options = runtime or []
+    shell = [args.shell]
+    if args.shell == "builtin":
+        shell = [os.path.abspath(args.runner), "shell"]
+        options = ["--module"] if options else []
     try:
-        ran = subprocess.run([args.shell, *options, "./main.js"], cwd=directory, timeout=10, stdin=subprocess.DEVNULL,
+        ran = subprocess.run([*shell, *options, "./main.js"], cwd=directory, timeout=10, stdin=subprocess.DEVNULL,
                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace")
     except subprocess.TimeoutExpired:
         return "a timeout"
