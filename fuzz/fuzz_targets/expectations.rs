@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use flotilla_suites::syntax::python::Diagnostic;
 use flotilla_suites::expectations::entries::{Layer, Subject};
-use flotilla_suites::expectations::{EntryFile, Naming, Reading, Syntax, Variables, Vocabulary, jsc, plain, skips, table};
+use flotilla_suites::expectations::{EntryFile, Naming, Reading, Syntax, Variables, Vocabulary, jsc, jsc_config, plain, skips, table};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|bytes: &[u8]| {
@@ -27,7 +27,7 @@ fuzz_target!(|bytes: &[u8]| {
     check(plain::read(Path::new("fuzz.txt"), &text, Naming::Across));
     check(plain::read_skips(Path::new("fuzz.txt"), &text, Naming::Across));
     check(Ok(skips::quickjs(Path::new("fuzz.conf"), &text)));
-    for read in [skips::jsc, skips::boa, skips::hermes] {
+    for read in [jsc_config::read, skips::boa, skips::hermes] {
         if let Ok(file) = read(Path::new("fuzz"), &text) {
             check(Ok(file));
         }

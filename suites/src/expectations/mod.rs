@@ -19,7 +19,7 @@ pub mod deno;
 pub mod entries;
 pub mod file;
 pub mod jsc;
-mod jsc_config;
+pub mod jsc_config;
 pub mod layers;
 pub mod lines;
 pub mod outcomes;
