@@ -8,7 +8,7 @@ inputs:
     description: The path or URL of an archive that .ci/dist made for this system. Without it, runner is built with cargo.
     default: ""
   sha256:
-    description: The SHA-256 that the archive must have, in lower case. Without it, the archive is not checked.
+    description: The SHA-256 that the archive must have, in lower case. A URL needs it.
     default: ""
 
 runs:
@@ -21,6 +21,10 @@ runs:
         ARCHIVE: ${{ inputs.archive }}
         SHA256: ${{ inputs.sha256 }}
       run: |
+        if [[ $ARCHIVE == *://* && -z $SHA256 ]]; then
+          echo "::error::An archive from a URL needs the input sha256."
+          exit 1
+        fi
         directory=$RUNNER_TEMP/flotilla-archive
         rm -rf "$directory"
         mkdir "$directory"
@@ -61,7 +65,7 @@ runs:
     - name: Restore an earlier build
       id: cache
       if: inputs.archive == ''
-      uses: actions/cache/restore@v4
+      uses: actions/cache/restore@v5
       with:
         path: ${{ runner.temp }}/flotilla-build
         key: ${{ steps.source.outputs.key }}
@@ -84,7 +88,7 @@ runs:
     # actions/cache would save the build at the end of the job, and only if all tests passed.
     - name: Save the build
       if: inputs.archive == '' && steps.cache.outputs.cache-hit != 'true'
-      uses: actions/cache/save@v4
+      uses: actions/cache/save@v5
       with:
         path: ${{ runner.temp }}/flotilla-build
         key: ${{ steps.source.outputs.key }}

@@ -1,5 +1,5 @@
-# Attaches the packages of a tag to a draft release, and publishes to no registry. This workflow has not run yet: only
-# actionlint has checked it.
+# Attaches the packages of a tag to a draft release, and publishes to no registry. This workflow has not run yet.
+# Actions are pinned by their commits, since a tag can be moved.
 name: Release
 
 on:
@@ -18,11 +18,11 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # 7.0.1
       - name: Check that the tag names the version of Cargo.toml
         run: test "$GITHUB_REF_NAME" = "v$(cargo pkgid | sed 's/.*[#@]//')"
       - run: .ci/dist
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # 7.0.0
         with:
           name: linux
           path: target/packages
@@ -41,10 +41,10 @@ jobs:
       # Otherwise runner.exe needs Visual C++'s runtime to be installed.
       CARGO_TARGET_X86_64_PC_WINDOWS_MSVC_RUSTFLAGS: -C target-feature=+crt-static
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # 7.0.1
       - run: rustup target add "$TARGET"
       - run: .ci/dist "$TARGET"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # 7.0.0
         with:
           name: ${{ matrix.target }}
           path: target/packages
@@ -54,12 +54,18 @@ jobs:
     runs-on: ubuntu-24.04
     permissions:
       contents: write
+      id-token: write
+      attestations: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # 8.0.1
         with:
           merge-multiple: true
       - name: Write the checksums of all systems' files
         run: sha256sum -- flotilla* >SHA256SUMS
+      # `gh attestation verify FILE` then shows that this workflow has built a file, and from which commit.
+      - uses: actions/attest-build-provenance@a2bbfa25375fe432b6a289bc6b6cd05ecd0c4c32 # 4.1.0
+        with:
+          subject-checksums: SHA256SUMS
       - run: gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --draft --verify-tag --notes "See CHANGELOG.md." -- *
         env:
           GH_TOKEN: ${{ github.token }}
