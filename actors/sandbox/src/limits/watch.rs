@@ -31,6 +31,11 @@ pub(crate) enum Excess {
     Time(Duration),
 }
 
+/// The least time between two counts of a job's files that no loss of free space has called for.
+const MIN_COUNT_PAUSE: Duration = Duration::from_secs(1);
+/// In a large tree, that time is so many times as long as a count, which then takes a fiftieth of a processor.
+const COUNT_PAUSE_FACTOR: u32 = 50;
+
 /// Checks the job that consists of this process's descendants.
 pub(crate) struct LimitWatch<'a> {
     limits: &'a JobLimits,
@@ -43,6 +48,8 @@ pub(crate) struct LimitWatch<'a> {
     written: u64,
     /// The free bytes at the last check.
     free: u64,
+    /// When the files are counted at the latest.
+    next_count: Instant,
     board: Option<MemoryBoard>,
     /// Number of checks in a row at which all jobs used too much memory, and this one the most.
     largest: u32,
@@ -64,6 +71,7 @@ impl<'a> LimitWatch<'a> {
             begun_at,
             written: 0,
             free: 0,
+            next_count: Instant::now() + MIN_COUNT_PAUSE,
             board,
             largest: 0,
         }
@@ -129,9 +137,12 @@ impl<'a> LimitWatch<'a> {
         }
         self.written += self.free.saturating_sub(free);
         self.free = free;
-        // Others write to this disk too, so free space only says when counting is worthwhile.
-        if self.written > self.limits.disk {
+        // A loss of free space is only a reason to count early. It may be that of others, and others who free space hide it.
+        let start = Instant::now();
+        if self.written > self.limits.disk || start >= self.next_count {
             self.written = self.count_written();
+            let pause = start.elapsed() * COUNT_PAUSE_FACTOR;
+            self.next_count = Instant::now() + pause.max(MIN_COUNT_PAUSE);
         }
         if self.written > self.limits.disk {
             Err(Excess::Disk(self.limits.disk))
@@ -272,4 +283,26 @@ fn sum(file: &Path, keys: &[&str]) -> Option<u64> {
         .filter_map(value)
         .reduce(|a, b| a + b)
         .map(|kib| kib << 10)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_are_counted_although_others_free_as_much_as_the_job_writes() {
+        let dir = tempfile::tempdir().unwrap();
+        let dirs = [dir.path().into()];
+        let limits = JobLimits {
+            disk: 1 << 20,
+            free_disk: 0,
+            ..JobLimits::for_slots(1)
+        };
+        let mut watch = LimitWatch::new(&limits, &dirs);
+        let bytes = vec![1; 2 << 20];
+        fs::write(dir.path().join("file"), bytes).unwrap();
+        // The watch has seen no free space yet, so it sees no loss of it.
+        watch.next_count = Instant::now();
+        assert_eq!(watch.check_disk(), Err(Excess::Disk(1 << 20)));
+    }
 }
