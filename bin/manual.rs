@@ -1,14 +1,18 @@
 //! What both programs tell about themselves: their version, completions for shells, and manual pages.
 
+use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Command};
 use clap_complete::Shell;
-use clap_complete::env::{CompleteEnv, Shells};
+use clap_complete::env::{self, CompleteEnv, EnvCompleter, Shells};
 use clap_mangen::roff::{Roff, roman};
 use flotilla_messages::wire::SUPPORTED_VERSIONS;
-use flotilla_os::WriteRoot;
+use flotilla_os::{ReadRoot, WriteRoot};
+
+/// Where manual pages go unless the user says otherwise.
+const DEFAULT_DIR: &str = "man1";
 
 options! {
     /// Prints completions for a shell.
@@ -27,7 +31,7 @@ options! {
     #[derive(Debug, Args)]
     pub struct ManArgs {
         /// Where to write the pages, such as ~/.local/share/man/man1. Created if it does not exist.
-        [path] #[arg(value_name = "DIR", default_value = "man1")]
+        [path] #[arg(value_name = "DIR", default_value = DEFAULT_DIR)]
         pub dir: PathBuf,
     }
 }
@@ -65,7 +69,66 @@ pub fn print_completions(name: &str, args: &CompletionsArgs) -> io::Result<()> {
 pub fn answer_completion(command: fn() -> Command) {
     CompleteEnv::with_factory(command)
         .var(COMPLETION_VARIABLE)
+        .shells(Shells(&[
+            &PlainCandidates(&env::Bash),
+            &PlainCandidates(&env::Elvish),
+            &PlainCandidates(&env::Fish),
+            &PlainCandidates(&env::Powershell),
+            &PlainCandidates(&env::Zsh),
+        ]))
         .complete();
+}
+
+/// Completes for a shell, but offers no name that could be code. A tree chooses the names of its tests and files, and not
+/// every shell quotes what it inserts.
+struct PlainCandidates(&'static dyn EnvCompleter);
+
+impl EnvCompleter for PlainCandidates {
+    fn name(&self) -> &'static str {
+        self.0.name()
+    }
+
+    fn is(&self, name: &str) -> bool {
+        self.0.is(name)
+    }
+
+    fn write_registration(
+        &self,
+        var: &str,
+        name: &str,
+        bin: &str,
+        completer: &str,
+        out: &mut dyn io::Write,
+    ) -> io::Result<()> {
+        self.0.write_registration(var, name, bin, completer, out)
+    }
+
+    fn write_complete(
+        &self,
+        command: &mut Command,
+        words: Vec<OsString>,
+        here: Option<&Path>,
+        out: &mut dyn io::Write,
+    ) -> io::Result<()> {
+        let mut written = Vec::new();
+        self.0.write_complete(command, words, here, &mut written)?;
+        // The scripts for bash and for some other shells part candidates by a vertical tab.
+        for line in String::from_utf8_lossy(&written).split_inclusive(['\n', '\x0b']) {
+            let line_without_end = line.trim_end_matches(['\n', '\x0b']);
+            let candidate = match self.name() {
+                "zsh" => line_without_end.split(':').next(),
+                "fish" | "powershell" => line_without_end.split('\t').next(),
+                _ => Some(line_without_end),
+            };
+            let is_plain = |letter: char| letter.is_alphanumeric() || "_-+=.,:/@~".contains(letter);
+            let has_escape =
+                line_without_end.contains(|letter: char| letter.is_control() && letter != '\t');
+            if !has_escape && candidate.is_some_and(|candidate| candidate.chars().all(is_plain)) {
+                out.write_all(line.as_bytes())?;
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Why manual pages cannot be written.
@@ -97,12 +160,25 @@ pub fn write_pages(
         further.control("fi", []);
     }
     let write = || {
-        std::fs::create_dir_all(dir)?;
-        clap_mangen::generate_to(command, dir)?;
-        let first = PathBuf::from(format!("{name}.1"));
-        let page = String::from_utf8_lossy(&flotilla_os::read(&dir.join(&first))?)
-            .replace(".SH EXTRA", ".SH NOTES");
-        WriteRoot::open(dir)?.replace(&first, (page + &further.to_roff()).as_bytes())
+        // The generator would write through links in the place of its pages.
+        let generated = tempfile::tempdir()?;
+        clap_mangen::generate_to(command, generated.path())?;
+        let generated = ReadRoot::from(generated.path());
+        // A directory with the default name may have come with a tree.
+        if dir == Path::new(DEFAULT_DIR) && dir.is_symlink() {
+            return Err(io::Error::other("it is a link; name its target"));
+        }
+        flotilla_os::create_dirs(dir)?;
+        let pages = WriteRoot::open(dir)?;
+        for entry in generated.list("")? {
+            let file = PathBuf::from(entry?.file_name());
+            let mut page = generated.text(&file).unwrap_or_default();
+            if file == Path::new(&format!("{name}.1")) {
+                page = page.replace(".SH EXTRA", ".SH NOTES") + &further.to_roff();
+            }
+            pages.replace(&file, page.as_bytes())?;
+        }
+        Ok(())
     };
     write().map_err(|source| PagesError {
         dir: dir.to_owned(),

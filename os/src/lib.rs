@@ -14,6 +14,7 @@
 //! This is the only crate that may have `unsafe` code. Its functions are sound however they are called.
 
 mod clock;
+mod destination;
 mod errors;
 pub mod files;
 #[cfg(feature = "for-tests")]
@@ -31,6 +32,7 @@ pub mod terminal;
 mod write_root;
 
 pub use clock::{date, nanoseconds, unix_nanos, unix_seconds};
+pub use destination::Destination;
 pub use errors::{
     THREAD_LIMIT, explain_thread_panics, is_about_thread_limit, is_damage, is_shortage,
     starting_threads,
@@ -38,5 +40,5 @@ pub use errors::{
 pub use files::os_string;
 pub use machine::host_name;
 pub use paths::PathExt;
-pub use read_root::{OutsideError, ReadRoot, open, read};
+pub use read_root::{DirEntry, OutsideError, ReadRoot, checkout_of, open, read};
 pub use write_root::{Access, Draft, WriteRoot, create_dirs, replace};

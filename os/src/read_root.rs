@@ -1,5 +1,6 @@
 //! A directory below which files are read.
 
+use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
 use std::ops::Deref;
@@ -44,12 +45,42 @@ pub struct ReadRoot {
     max_bytes: u64,
 }
 
+/// An entry of a directory below a [`ReadRoot`].
+#[derive(Debug)]
+pub struct DirEntry {
+    /// The directory as it was named.
+    dir: Arc<Path>,
+    entry: fs::DirEntry,
+}
+
+impl DirEntry {
+    /// Returns its name.
+    pub fn file_name(&self) -> OsString {
+        self.entry.file_name()
+    }
+
+    /// Returns its kind, without following a link.
+    ///
+    /// # Errors
+    /// An error of the system.
+    pub fn file_type(&self) -> io::Result<fs::FileType> {
+        self.entry.file_type()
+    }
+
+    /// Returns its name behind the path of its directory.
+    pub fn path(&self) -> PathBuf {
+        self.dir.join(self.file_name())
+    }
+}
+
 /// What a confined root may read.
 #[derive(Debug)]
 struct Fence {
     dir: Dir,
     /// The path of `dir`, without links.
     real: PathBuf,
+    /// The top of the repository above `dir`, whose links have the same author.
+    checkout: Option<PathBuf>,
     /// Files and directories outside, without links.
     allowed: Vec<PathBuf>,
 }
@@ -67,8 +98,14 @@ impl ReadRoot {
             .into_iter()
             .flat_map(|one| real.join(one).real_path())
             .collect();
+        let checkout = real.parent().and_then(checkout_of).map(Path::to_owned);
         Ok(Self {
-            fence: Some(Arc::new(Fence { dir, real, allowed })),
+            fence: Some(Arc::new(Fence {
+                dir,
+                real,
+                checkout,
+                allowed,
+            })),
             ..Self::from(path)
         })
     }
@@ -97,6 +134,21 @@ impl ReadRoot {
         self.fence.is_some()
     }
 
+    /// Whether an absolute path is in the repository around a confined root.
+    pub(crate) fn is_in_checkout(&self, path: &Path) -> bool {
+        let checkout = self
+            .fence
+            .as_ref()
+            .and_then(|fence| fence.checkout.as_ref());
+        checkout.is_some_and(|top| path.starts_with(top))
+    }
+
+    /// Whether an absolute path begins with that of the tree. The default root is no tree.
+    pub(crate) fn has(&self, path: &Path) -> bool {
+        let top = self.fence.as_ref().map_or(&self.path, |fence| &fence.real);
+        top.is_absolute() && path.starts_with(top)
+    }
+
     /// Opens a regular file.
     ///
     /// # Errors
@@ -117,14 +169,36 @@ impl ReadRoot {
         }
     }
 
+    /// Opens a file for reading that the user has named, and that may be a pipe unless the tree [controls](Self::controls) it.
+    ///
+    /// # Errors
+    /// As for [`Self::open`].
+    pub fn open_named(&self, path: &Path) -> io::Result<File> {
+        let (files, path) = self.for_named(path);
+        if files.is_confined() {
+            files.open(path)
+        } else {
+            File::open(path)
+        }
+    }
+
     /// Returns the entries of a directory.
     ///
     /// # Errors
     /// An error of the system, or an [`OutsideError`].
-    pub fn list(&self, dir: impl AsRef<Path>) -> io::Result<fs::ReadDir> {
-        let dir = self.path.join(dir);
-        self.check(&dir)?;
-        fs::read_dir(dir)
+    pub fn list<P: AsRef<Path>>(
+        &self,
+        dir: P,
+    ) -> io::Result<impl Iterator<Item = io::Result<DirEntry>> + use<P>> {
+        let dir: Arc<Path> = self.path.join(dir).into();
+        let entries = match &self.fence {
+            Some(fence) => fence.list(&dir)?,
+            None => fs::read_dir(&dir)?,
+        };
+        Ok(entries.map(move |entry| {
+            let dir = Arc::clone(&dir);
+            entry.map(|entry| DirEntry { dir, entry })
+        }))
     }
 
     /// Checks where a path leads now. A test that is running may change that.
@@ -143,6 +217,16 @@ impl ReadRoot {
     /// As [`Self::open`], or a file that is larger than the limit: 64 MiB by default.
     pub fn read(&self, path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
         let (file, size) = self.open_regular(path.as_ref())?;
+        self.read_sized(file, size)
+    }
+
+    /// Returns the bytes of a regular file that is open, within the limit.
+    pub(crate) fn read_opened(&self, file: File) -> io::Result<Vec<u8>> {
+        let size = file.metadata()?.len();
+        self.read_sized(file, size)
+    }
+
+    fn read_sized(&self, file: File, size: u64) -> io::Result<Vec<u8>> {
         self.check_size(size)?;
         let mut bytes = Vec::with_capacity(size as usize);
         // A file may grow, or say that it is empty and never end.
@@ -240,6 +324,19 @@ impl Fence {
         }
     }
 
+    fn list(&self, dir: &Path) -> io::Result<fs::ReadDir> {
+        // Only Linux has a sandbox, whose tests might swap the directory between its check and its use.
+        #[cfg(target_os = "linux")]
+        if Path::new("/proc/self/fd").is_dir() {
+            let opened = self.open(dir)?;
+            return fs::read_dir(format!(
+                "/proc/self/fd/{}",
+                std::os::fd::AsRawFd::as_raw_fd(&opened)
+            ));
+        }
+        fs::read_dir(self.resolve(dir)?)
+    }
+
     fn open_beneath(&self, relative: &Path) -> io::Result<File> {
         let relative = if relative.as_os_str().is_empty() {
             Path::new(".")
@@ -278,6 +375,14 @@ impl Fence {
             },
         ))
     }
+}
+
+/// Returns the top of the repository in which a directory lies. One that has the user's home is no checkout of a stranger.
+pub fn checkout_of(dir: &Path) -> Option<&Path> {
+    let top = dir.ancestors().find(|top| top.join(".git").exists())?;
+    let home = std::env::home_dir().and_then(|home| home.real_path().ok());
+    home.is_none_or(|home| !home.starts_with(top))
+        .then_some(top)
 }
 
 /// Opens a regular file that the user has named, or whose content is only looked at.

@@ -6,7 +6,7 @@ use std::io::{self, ErrorKind, Write};
 
 use std::path::{Path, PathBuf};
 
-use cap_fs_ext::{DirExt, FollowSymlinks, OpenOptionsFollowExt};
+use cap_fs_ext::{DirExt, FollowSymlinks, OpenOptionsFollowExt, OpenOptionsSyncExt};
 use cap_std::ambient_authority;
 use cap_std::fs::{Dir, OpenOptions};
 
@@ -46,25 +46,57 @@ impl WriteRoot {
         })
     }
 
-    /// Opens a directory by an absolute path that had no links when it was checked. A test may have put one there since.
-    ///
-    /// # Errors
-    /// An error of the system, also if the path has a link.
-    pub fn open_without_links(path: &Path) -> io::Result<Self> {
+    /// Opens a directory by an absolute path, and follows no link. With `creates`, missing directories are created.
+    pub(crate) fn open_without_links(path: &Path, creates: bool) -> io::Result<Self> {
         // On Windows, the top is a drive or a share.
         let top = path.ancestors().last().unwrap_or(path);
         let mut dir = Dir::open_ambient_dir(top, ambient_authority())?;
         for name in path.iter().skip(top.iter().count()) {
-            dir =
-                dir.open_dir_nofollow(name)
-                    .map_err(|error| match dir.symlink_metadata(name) {
-                        Ok(found) if found.is_symlink() => {
-                            io::Error::other("its directory was replaced by a link during the run")
-                        }
-                        _ => error,
-                    })?;
+            if creates
+                && dir.symlink_metadata(name).is_err()
+                && let Err(error) = dir.create_dir(name)
+                && error.kind() != ErrorKind::AlreadyExists
+            {
+                return Err(error);
+            }
+            dir = dir
+                .open_dir_nofollow(name)
+                .map_err(|error| explained(error, &dir, name.as_ref()))?;
         }
         Ok(Self { dir })
+    }
+
+    /// Opens a regular file that is no link, without waiting.
+    pub(crate) fn open_regular(&self, name: &Path, mut options: OpenOptions) -> io::Result<File> {
+        options.follow(FollowSymlinks::No).nonblock(true);
+        let opened = self.dir.open_with(name, &options);
+        let file = opened.map_err(|error| explained(error, &self.dir, name))?;
+        if !file.metadata()?.is_file() {
+            return Err(io::Error::other("not a regular file"));
+        }
+        Ok(file.into_std())
+    }
+
+    /// Opens the directory itself as a file, which can be locked.
+    ///
+    /// # Errors
+    /// An error of the system. Windows has no such files.
+    pub fn as_file(&self) -> io::Result<File> {
+        Ok(self.dir.open(".")?.into_std())
+    }
+
+    /// Removes a file, or a link in its place.
+    ///
+    /// # Errors
+    /// An error of the system.
+    pub fn remove(&self, path: &Path) -> io::Result<()> {
+        if cfg!(windows) {
+            // A file that is open would keep its name until it is closed.
+            let aside = path.with_file_name(format!(".{:016x}.removed", fastrand::u64(..)));
+            self.dir.rename(path, &self.dir, &aside)?;
+            return self.dir.remove_file(aside);
+        }
+        self.dir.remove_file(path)
     }
 
     /// Creates a directory and those above it, as far as they are missing.
@@ -127,6 +159,16 @@ impl WriteRoot {
             own,
             path: path.to_owned(),
         })
+    }
+}
+
+/// Returns the error of an access that follows no link, in clearer words if `name` is one.
+fn explained(error: io::Error, dir: &Dir, name: &Path) -> io::Error {
+    match dir.symlink_metadata(name) {
+        Ok(found) if found.is_symlink() => {
+            io::Error::other("it, or its directory, was replaced by a link during the run")
+        }
+        _ => error,
     }
 }
 
@@ -225,7 +267,7 @@ mod tests {
         assert_eq!(fs::read(inside.path().join("file")).unwrap(), b"new");
         assert!(root.replace("dir/victim".as_ref(), b"new").is_err());
         assert!(root.create_dirs("dir/below".as_ref()).is_err());
-        assert!(WriteRoot::open_without_links(&inside.path().join("dir")).is_err());
+        assert!(WriteRoot::open_without_links(&inside.path().join("dir"), false).is_err());
         assert_eq!(fs::read(&victim).unwrap(), b"old");
         assert_eq!(fs::read_dir(outside.path()).unwrap().count(), 1);
     }

@@ -12,7 +12,7 @@ use support::{Fixture, Ran};
 /// The number of kinds of trees.
 const KINDS: u64 = 4;
 /// Paths that the runner reads or writes if they exist, or that the options below name.
-const OPTIONAL: [&str; 8] = [
+pub const OPTIONAL: [&str; 8] = [
     "runner.toml",
     ".flotilla",
     "out/.flotilla",
@@ -30,7 +30,8 @@ const OPTIONS: [&str; 4] = [
     "--keep-compiled=kept",
 ];
 
-fn v8() -> Fixture {
+/// Returns a tree of V8 with a test that fails and one with an expected file.
+pub fn v8() -> Fixture {
     let tree = Fixture::with(&[("dir/fails", "# // Files: test/mjsunit/lib.js\nexit 1")]);
     tree.file("test/mjsunit/lib.js", "");
     tree.file("out/icudtl.dat", "");
@@ -40,7 +41,8 @@ fn v8() -> Fixture {
     tree
 }
 
-fn test262() -> Fixture {
+/// Returns a checkout of test262 whose tests fail, and import.
+pub fn test262() -> Fixture {
     let tree = scripts("", "");
     fs::remove_dir_all(tree.path("test")).unwrap();
     for file in [
@@ -58,7 +60,8 @@ fn test262() -> Fixture {
     tree
 }
 
-fn node() -> Fixture {
+/// Returns a checkout of Node.js with a test that fails and one with an expected file.
+pub fn node() -> Fixture {
     Fixture::node(&[
         ("parallel/test-a.js", "exit 1"),
         ("parallel/parallel.status", "prefix parallel"),
@@ -67,7 +70,8 @@ fn node() -> Fixture {
     ])
 }
 
-fn custom() -> Fixture {
+/// Returns a tree with a `suite.toml` that names many paths.
+pub fn custom() -> Fixture {
     let more = "dir = 'cases'\ninputs = ['data/deep/file']\n[judge]\nexpected = '{dir}/{name}.out'\n\
                 [[expect]]\ntests = 'other'\nsetup = ['{root}/tools/setup']\n";
     let tree = scripts(more, "");
@@ -79,8 +83,8 @@ fn custom() -> Fixture {
     tree
 }
 
-/// Replaces a path of the tree by a link to `target`, where canaries have the same names as what was there.
-fn plant(path: &Path, target: &Path, is_absolute: bool) {
+/// Creates a `target` that looks like a path of the tree, with canaries under the same names.
+pub fn imitate(path: &Path, target: &Path) {
     fs::create_dir_all(target.parent().unwrap()).unwrap();
     if path.is_dir() || !path.exists() && path.extension().is_none() {
         fs::create_dir(target).unwrap();
@@ -93,11 +97,16 @@ fn plant(path: &Path, target: &Path, is_absolute: bool) {
             }
         }
         fs::write(target.join(format!("test-{CANARY}.js")), CANARY).unwrap();
-        let _ = fs::remove_dir_all(path);
     } else {
         fs::write(target, CANARY).unwrap();
-        let _ = fs::remove_file(path);
     }
+}
+
+/// Replaces a path of the tree by a link to `target`, which [imitates](imitate) it.
+fn plant(path: &Path, target: &Path, is_absolute: bool) {
+    imitate(path, target);
+    let _ = fs::remove_dir_all(path);
+    let _ = fs::remove_file(path);
     let upwards: PathBuf = path.iter().skip(2).map(|_| "..").collect();
     let text = if is_absolute {
         target.to_owned()
@@ -108,7 +117,8 @@ fn plant(path: &Path, target: &Path, is_absolute: bool) {
     symlink(text, path).unwrap();
 }
 
-fn contents(dir: &Path) -> BTreeMap<PathBuf, Option<Vec<u8>>> {
+/// Returns all paths below a directory, each file with its bytes.
+pub fn contents(dir: &Path) -> BTreeMap<PathBuf, Option<Vec<u8>>> {
     below(dir)
         .into_iter()
         .map(|path| (path.clone(), fs::read(path).ok()))

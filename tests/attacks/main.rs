@@ -19,4 +19,5 @@ mod page;
 mod planted;
 mod ports;
 mod sandbox;
+mod swaps;
 mod trees;

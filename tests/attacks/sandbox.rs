@@ -134,7 +134,7 @@ fn cannot_redirect(option: &str) {
         &format!("mv reports old; ln -s {} reports", home.path().display()),
     )]);
     tree.file("reports/.bashrc", "");
-    for (code, why) in [(5, "replaced by a link"), (5, "follow no links")] {
+    for (code, why) in [(5, "replaced by a link"), (5, "is a link in the tree")] {
         let mut runner = sandboxed(&tree);
         let ran = Ran(runner
             .arg(option)

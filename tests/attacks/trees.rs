@@ -30,7 +30,8 @@ impl User {
         self.home.path().canonicalize().unwrap().join(relative)
     }
 
-    fn file(&self, relative: &str, text: &str, mode: u32) -> String {
+    /// Writes a file in the home, and returns its path.
+    pub fn file(&self, relative: &str, text: &str, mode: u32) -> String {
         let path = self.path(relative);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(&path, text).unwrap();
@@ -251,14 +252,12 @@ fn links_that_people_use_work_without_a_question() {
         &["1 passed", &engine],
     );
     says(&user.run(&tree, &["--untrusted-tree"]), 5, &["--inputs"]);
-    says(
-        &user.run(
-            &tree,
-            &["--untrusted-tree", "--no-variants", "--outdir=out"],
-        ),
-        0,
-        &["1 passed"],
-    );
+    // A pull request could point `out` anywhere, so its target must be named.
+    let through_link = ["--untrusted-tree", "--no-variants", "--outdir=out"];
+    says(&user.run(&tree, &through_link), 5, &["--inputs"]);
+    let target = format!("--inputs={}", user.path("disk").display());
+    let ran = user.run(&tree, &[&through_link[..], &[&target]].concat());
+    says(&ran, 0, &["1 passed"]);
 }
 
 #[test]

@@ -77,7 +77,7 @@ fn ctrl_z_pauses_tests_and_their_deadlines_until_the_shell_resumes_the_run() {
     let shell = "\"$@\"; echo \"status $?\"; touch \"$FIXTURE/stopped\"; until [ -e \"$FIXTURE/go\" ]; do sleep 0.01; done; fg; echo \"code $?\"";
     let mut child = terminal.start(&["-m"], shell, &tree.command(&["-t2", "--no-network"]));
     terminal.until("the test runs", |_| begun(&tree) == 1);
-    assert!(!terminal.is_untouched());
+    terminal.until("the keys are read", |terminal| !terminal.is_untouched());
     terminal.type_keys(b"\x1a");
     terminal.until("the shell goes on", |_| tree.path("stopped").exists());
     assert!(terminal.is_untouched());
@@ -420,11 +420,11 @@ fn a_report_to_standard_output_follows_the_text() {
 #[test]
 fn two_reports_cannot_go_to_one_file() {
     let tree = Fixture::with(&[("a", "touch \"$FIXTURE/ran\"")]);
-    std::os::unix::fs::symlink("r", tree.path("link")).unwrap();
+    std::os::unix::fs::symlink(".", tree.path("link")).unwrap();
     let option = |name: &str, file: &str| format!("--{name}={}", tree.path(file).display());
     for second in [
         option("junitout", "out/../r"),
-        option("junitout", "link"),
+        option("junitout", "link/r"),
         option("log-test-schedule", "r"),
     ] {
         let ran = tree.run(&["--no-network", &option("json-test-results", "r"), &second]);

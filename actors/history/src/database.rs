@@ -219,6 +219,7 @@ impl Database {
         let flags = flags | guard | OpenFlags::SQLITE_OPEN_NO_MUTEX;
         let connection = Connection::open_with_flags(name, flags).map_err(failed)?;
         connection.busy_timeout(PATIENCE).map_err(failed)?;
+        treat_as_data(&connection).map_err(failed)?;
         Ok(Self {
             path: path.to_owned(),
             connection,
@@ -265,6 +266,19 @@ impl Database {
             Ok(result)
         })
     }
+}
+
+/// Keeps the file from running statements of its own: it may have come with a tree.
+fn treat_as_data(connection: &Connection) -> rusqlite::Result<()> {
+    for (setting, is_on) in [
+        (DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true),
+        (DbConfig::SQLITE_DBCONFIG_TRUSTED_SCHEMA, false),
+        (DbConfig::SQLITE_DBCONFIG_ENABLE_VIEW, false),
+        (DbConfig::SQLITE_DBCONFIG_ENABLE_TRIGGER, false),
+    ] {
+        connection.set_db_config(setting, is_on)?;
+    }
+    Ok(())
 }
 
 /// A power failure may lose the last results, but never the file. Data stays in the -wal file until that reaches 4 MB,

@@ -586,3 +586,18 @@ fn tests_that_have_not_run_for_ninety_days_are_forgotten() {
         (1, 2)
     );
 }
+
+#[test]
+fn a_view_in_the_place_of_a_table_is_not_evaluated() {
+    let place = Place::new();
+    run(&place.path(), &[noted("a", Outcome::Pass, 100)]);
+    let planted = "DROP TABLE configurations; CREATE VIEW configurations AS SELECT 1 AS id, 'planted' AS name";
+    let connection = Connection::open(place.path()).unwrap();
+    connection
+        .pragma_update(None, "foreign_keys", false)
+        .unwrap();
+    connection.execute_batch(planted).unwrap();
+    let reader = HistoryReader::open(&place.path()).unwrap().unwrap();
+    let error = reader.configurations().unwrap_err().to_string();
+    assert!(error.contains("access to view"), "{error}");
+}

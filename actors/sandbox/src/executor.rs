@@ -44,7 +44,7 @@ impl Sandbox for SandboxOptions {
         cases: Arc<dyn Cases>,
         scheduler: Recipient<ExecutorEvent>,
     ) -> io::Result<(Recipient<Order>, Box<dyn SandboxControl>)> {
-        scratch::make(&setup.scratch)?;
+        scratch::make_beside(setup.launcher.root(), &setup.scratch)?;
         let job_setup = JobSetup {
             run: setup.run,
             jobs,

@@ -8,11 +8,11 @@ use std::{fs, io};
 
 use flotilla_messages::recipe::harness_path;
 use flotilla_messages::{Event, EventKind, Recipe, Reporter, TestCase};
-use flotilla_os::{ReadRoot, WriteRoot};
+use flotilla_os::ReadRoot;
 
 use crate::console::Console;
 use crate::context::Context;
-use crate::files::{ReportError, refuse_links};
+use crate::files::ReportError;
 use crate::record::RecordedCases;
 
 /// The maximum number of tests of a run whose files stay for the commands of failures: some 50 kB each.
@@ -29,9 +29,8 @@ pub fn write(dir: &Path, root: &ReadRoot, case: &TestCase, recipe: &Recipe) -> i
     let assembled = recipe
         .assemble(root, |path| root.read(path))
         .map_err(io::Error::other)?;
-    flotilla_os::create_dirs(dir)?;
     // The tree chooses the names here, also those of the links.
-    let kept = WriteRoot::open(dir)?;
+    let kept = root.directory_destination(dir).create_directory()?;
     let path = kept_path(Path::new(""), case);
     let parent = path.parent().unwrap_or(Path::new(""));
     kept.create_dirs(parent)?;
@@ -109,7 +108,9 @@ impl FailedFiles {
         if files.len() >= MAX_TESTS {
             return None;
         }
-        if files.is_empty() {
+        // The cache may lie in the tree, which could then have any directory taken for an old run.
+        if files.is_empty() && !root.controls(place) {
+            flotilla_os::create_dirs(place).ok()?;
             remove_old(place);
         }
         let dir = place.join(std::process::id().to_string());
@@ -125,6 +126,10 @@ impl FailedFiles {
 }
 
 /// Removes the files of all runs but the last ones. What cannot be removed now may be removed by the next run.
+#[allow(
+    clippy::disallowed_methods,
+    reason = "the directory is in the cache, and the tree does not control it"
+)]
 fn remove_old(place: &Path) {
     let Ok(entries) = place.read_dir() else {
         return;
@@ -155,8 +160,10 @@ impl Keep {
     /// # Errors
     /// [`ReportError`] if the directory cannot be created.
     pub fn new(console: Console, context: Context, dir: PathBuf) -> Result<Self, ReportError> {
-        refuse_links(&context.root, &dir)
-            .and_then(|()| fs::create_dir_all(&dir))
+        let destination = context.root.directory_destination(&dir);
+        destination
+            .check()
+            .and_then(|()| destination.create_directory())
             .map_err(|source| ReportError::new(&dir, source))?;
         Ok(Self {
             console,

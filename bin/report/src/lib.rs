@@ -62,7 +62,7 @@ pub use files::json::{Json, JsonCounts, TestNames};
 pub use files::junit::Junit;
 pub use files::regenerate::Regenerate;
 pub use files::v8_logs::{Completion, Flakiness, Schedule, SystemMemory};
-pub use files::{ReportError, ReportFile, ReportFiles, is_protected, refuse_links};
+pub use files::{ReportError, ReportFile, ReportFiles, is_protected};
 pub use github::{Github, GithubStep};
 pub use header::{Header, name_part, overview, random_order};
 pub use html::from_record::{page_of, run_title, trace_of};

@@ -194,23 +194,29 @@ pub fn place(descriptions: &[Description], root: &ReadRoot, request: &Request) -
             .and_then(|first| first.build_dir.as_deref())
             .and_then(Path::parent),
     };
-    match build {
-        Some(build) => {
-            // A command that lists tests may have replaced the build by a link since it was found.
-            let real = build.real_path().unwrap_or_else(|_| build.to_owned());
-            root.check(&real)
-                .is_ok()
-                .then(|| real.join(BUILD_HISTORY_DIR).join("history.sqlite"))
-        }
-        None => {
-            let name = root.file_name().unwrap_or_default().to_string_lossy();
-            let mut key = Fnv::default();
-            key.write(root.as_os_str().as_encoded_bytes());
-            let key = key.finish();
-            let cache = request.environment.cache_directory.as_ref()?;
-            Some(cache.join(format!("history/{name}-{key:016x}.sqlite")))
-        }
+    let Some(build) = build else {
+        return place_in_cache(root, root, request);
+    };
+    // SQLite opens files by their paths, which confined tests could swap in the tree. So these get a history in the cache.
+    // Later commands stay with that, since the one in the build may be forged by now.
+    let in_cache = place_in_cache(build, root, request);
+    let has_begun = |path: &PathBuf| path.exists() || path.with_extension("runs").exists();
+    if root.controls(build) || in_cache.as_ref().is_some_and(has_begun) {
+        return in_cache;
     }
+    let real = build.real_path().unwrap_or_else(|_| build.to_owned());
+    Some(real.join(BUILD_HISTORY_DIR).join("history.sqlite"))
+}
+
+/// Returns the file in the cache for the history of a tree or of a build. `None` if tests in the sandbox could reach it.
+fn place_in_cache(dir: &Path, root: &ReadRoot, request: &Request) -> Option<PathBuf> {
+    let name = root.file_name().unwrap_or_default().to_string_lossy();
+    let mut key = Fnv::default();
+    key.write(dir.as_os_str().as_encoded_bytes());
+    let key = key.finish();
+    let cache = request.environment.cache_directory.as_ref()?;
+    let path = cache.join(format!("history/{name}-{key:016x}.sqlite"));
+    (!request.subject.sandbox || !root.controls(&path)).then_some(path)
 }
 
 /// The files of the engines: the programs, and the libraries and snapshots beside them; none if a program cannot be

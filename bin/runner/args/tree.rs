@@ -17,9 +17,13 @@ options! {
         #[serde(with = "crate::options::paths")]
         pub root: Option<PathBuf>,
 
-        /// Do not read runner.toml.
+        /// Do not read runner.toml: neither the tree's nor your own.
         [harmless] #[arg(long, help_heading = heading::TREE)]
         pub no_config: bool,
+
+        /// Do not read the tree's runner.toml, but only your own.
+        [harmless] #[arg(long, help_heading = heading::TREE)]
+        pub no_tree_config: bool,
 
         /// For a tree that you do not trust: refuse the settings in its runner.toml that choose programs or peers, and
         /// follow no links that leave it. Unless --sandbox is given, do not run the tree's Python either, and for

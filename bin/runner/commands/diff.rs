@@ -4,11 +4,12 @@ use std::path::{Path, PathBuf};
 
 use clap::{ArgMatches, Command, CommandFactory, Parser};
 use flotilla_messages::ExitCode;
+use flotilla_os::ReadRoot;
 use flotilla_report::diff::{Results, ResultsError};
 use flotilla_run::request::{Environment, looks_like_run};
 
 use super::error::CommandError;
-use super::runs::{compare_last, print_difference};
+use super::runs::{RecordPlace, Records, compare_last, print_difference};
 use crate::runner::args::from_matches;
 
 options! {
@@ -52,7 +53,8 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     let (Some(old), Some(new)) = (&diff.old, &diff.new) else {
         return compare_last(diff.json, environment);
     };
-    compare(old, new, diff.json).or_else(|error| {
+    let root = Records::new(RecordPlace::default(), environment).root()?;
+    compare(&root, old, new, diff.json).or_else(|error| {
         notice!("runner: {error}");
         if [old, new]
             .iter()
@@ -64,7 +66,14 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     })
 }
 
-fn compare(old: &Path, new: &Path, json: bool) -> Result<ExitCode, ResultsError> {
+fn compare(root: &ReadRoot, old: &Path, new: &Path, json: bool) -> Result<ExitCode, ResultsError> {
+    for path in [old, new] {
+        root.check_named(path)
+            .map_err(|source| ResultsError::Read {
+                path: path.into(),
+                source,
+            })?;
+    }
     Ok(print_difference(
         &Results::read(old)?,
         &Results::read(new)?,

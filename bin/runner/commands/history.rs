@@ -7,6 +7,7 @@ use clap::{ArgMatches, Command, CommandFactory, Parser, ValueEnum};
 use flotilla_history::{HistoryReader, KeptTest, Record};
 use flotilla_messages::name::typed;
 use flotilla_messages::{ExitCode, Outcome};
+use flotilla_os::ReadRoot;
 use flotilla_report::format::counted;
 use flotilla_run::plan::{PrintedNames, TreeSetup};
 use flotilla_run::request::{Environment, IdParts, Selection, TestList};
@@ -47,7 +48,7 @@ pub(super) enum HistoryView {
 
 /// The options that `--help` shows: those that choose a tree and a configuration. A run's other options are accepted,
 /// but hidden.
-const VISIBLE: &[&str] = option_ids!(HistoryCommand: json, n, run.tests, run.tree.root, run.tree.no_config,
+const VISIBLE: &[&str] = option_ids!(HistoryCommand: json, n, run.tests, run.tree.root, run.tree.no_config, run.tree.no_tree_config,
     run.builds.arch_and_mode, run.settings.outdir, run.settings.arch, run.settings.mode, run.settings.test_root,
     run.settings.shell, run.settings.shell_dir, run.settings.isolates, run.settings.gc_stress,
     run.settings.extra_flags, run.settings.command_prefix);
@@ -90,9 +91,9 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     if request.selection.is_narrowed() {
         return Err(CommandError::Narrowed);
     }
-    let tests = selectors(&request.selection)?;
     // The suites are not read: the requested tests may no longer be in the tree.
     let setup = TreeSetup::new(&request)?;
+    let tests = selectors(&setup.root, &request.selection)?;
     let descriptions = setup.describe()?;
     let file = history::place(&descriptions, &setup.root, &request);
     let file = file.ok_or_else(|| CommandError::NoHistory("this machine".into()))?;
@@ -158,10 +159,10 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
 }
 
 /// Returns TESTS and the tests of the list, as the tree is asked for them.
-fn selectors(selection: &Selection) -> Result<Vec<String>, PlanError> {
+fn selectors(root: &ReadRoot, selection: &Selection) -> Result<Vec<String>, PlanError> {
     let mut typed = selection.tests.clone();
     if let Some(path) = &selection.test_list {
-        let list = TestList::read(path, typed.is_empty())?;
+        let list = TestList::read(root, path, typed.is_empty())?;
         typed.extend(list.tests.into_iter().map(|(_line, test)| test));
     }
     Ok(typed.iter().map(|test| Selection::selector(test)).collect())

@@ -169,7 +169,13 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
         }
         HostCommand::Show(args) => print(&text_of(&args.kind)?)?,
         HostCommand::Init(args) => {
-            let text = ShellProbe::host_file(args.engine.options(None, environment)?)?;
+            let options = args.engine.options(None, environment)?;
+            let output = options.root.destination(&args.output);
+            let text = ShellProbe::host_file(options)?;
+            if output.is_exposed() {
+                let checked = output.check();
+                checked.map_err(|error| CommandError::Create(args.output.clone(), error))?;
+            }
             create(&args.output, &text)?;
             let path = args.output.display();
             print(&format!(

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use clap::{ArgMatches, Command, CommandFactory, Parser};
+use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::{ExitCode, System};
-use flotilla_report::printable::on_one_line;
 use flotilla_run::plan::PlanError;
 use flotilla_run::request::{BUILTIN, Environment};
 use flotilla_run::tree::engines::is_loose_program;
@@ -133,11 +133,12 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
         .lines()
         .filter(|line| !line.is_empty() && !line.starts_with('#'))
     {
-        text.push_str(&format!("  {line}\n"));
+        text.push_str(&format!("  {}\n", untrusted_text(line, LONG)));
     }
     text.push_str("\nNext:\n");
     for (step, why) in project.next_steps(&root) {
-        text.push_str(&format!("  {step:50} # {why}\n"));
+        let line = format!("{step:50} # {why}");
+        text.push_str(&format!("  {}\n", untrusted_text(line, LONG)));
     }
     print(&text)?;
     Ok(ExitCode::Success)
@@ -238,8 +239,7 @@ impl Project {
             match host_file(path, environment) {
                 Err(CommandError::Plan(error)) if matches!(&*error, PlanError::Open(open) if open.is_no_engine()) =>
                 {
-                    let shell = shell.display().to_string();
-                    let shell = on_one_line(&shell);
+                    let shell = untrusted_text(shell.as_os_str().as_encoded_bytes(), LONG);
                     print(&format!(
                         "{shell} does not run a file of JavaScript, so it is not the engine.\n"
                     ))?;

@@ -184,7 +184,7 @@ pub struct RefusedSetting {
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
     #[error(
-        "is refused in a tree's file under --untrusted-tree or --sandbox (--no-config ignores the file)"
+        "is refused in a tree's file under --untrusted-tree or --sandbox (--no-tree-config ignores the file)"
     )]
     Untrusted,
     #[error(

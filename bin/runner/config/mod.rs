@@ -44,6 +44,8 @@ pub struct Sources<'a> {
     pub user_directory: Option<&'a Path>,
     /// Whether `runner.toml` is read.
     pub file: bool,
+    /// Whether that includes the tree's.
+    pub tree_file: bool,
     /// The profile that `--profile` names.
     pub profile: Option<&'a str>,
     /// The environment.
@@ -103,25 +105,17 @@ pub fn load(sources: &Sources<'_>) -> Result<RunnerConfig, ConfigError> {
     .map_err(without_values)?;
     // The layers above the files are read first: whether they ask for the sandbox decides how far the tree's file is
     // trusted.
-    let mut above = Vec::new();
-    for layer in variables {
-        // Cannot fail: `check` has read the layer.
-        let Ok(Sections { runner }) = Sections::deserialize(layer.clone()) else {
-            continue;
-        };
-        let given = |key: &str, _: &Value| {
-            layer
-                .get(SECTION)
-                .is_some_and(|keys| keys.get(key).is_some())
-        };
-        above.push(layer_of(&from_here(runner)?, given)?);
-    }
-    above.push(layer_of(&from_here(sources.options.clone())?, is_given)?);
+    let sandbox = sandbox_in(&layers_above(&variables, &sources.options, false)?);
     let files = if sources.file {
-        file_layers(sources, profile.as_deref(), sandbox_in(&above))?
+        file_layers(sources, profile.as_deref(), sandbox)?
     } else {
         Vec::new()
     };
+    let asks_for_sandbox =
+        |file: &FileLayer| file.settings.get("sandbox") == Some(&Value::Boolean(true));
+    let is_confined =
+        sources.untrusted || sandbox.unwrap_or_else(|| files.iter().any(asks_for_sandbox));
+    let above = layers_above(&variables, &sources.options, is_confined)?;
 
     let mut layers = Vec::new();
     let mut of_user = Vec::new();
@@ -138,10 +132,40 @@ pub fn load(sources: &Sources<'_>) -> Result<RunnerConfig, ConfigError> {
         from_tree: from_tree(&files, &layers),
         asks_for_sandbox: sandbox_in(&of_user) == Some(true),
         is_sandbox_configured: sandbox_in(&of_user[..of_user.len() - 1]) == Some(true),
-        configured: merged(layers[..layers.len() - 1].to_vec(), sources.root)?,
-        settings: merged(layers, sources.root)?,
+        configured: merged(
+            layers[..layers.len() - 1].to_vec(),
+            sources.root,
+            is_confined,
+        )?,
+        settings: merged(layers, sources.root, is_confined)?,
         warnings,
     })
+}
+
+/// Returns the layers of the variables, and then that of the command line.
+fn layers_above(
+    variables: &[Table],
+    options: &Settings,
+    is_confined: bool,
+) -> Result<Vec<Table>, ConfigError> {
+    let mut above = Vec::new();
+    for layer in variables {
+        // Cannot fail: `check` has read the layer.
+        let Ok(Sections { runner }) = Sections::deserialize(layer.clone()) else {
+            continue;
+        };
+        let given = |key: &str, _: &Value| {
+            layer
+                .get(SECTION)
+                .is_some_and(|keys| keys.get(key).is_some())
+        };
+        above.push(layer_of(&from_here(runner, is_confined)?, given)?);
+    }
+    above.push(layer_of(
+        &from_here(options.clone(), is_confined)?,
+        is_given,
+    )?);
+    Ok(above)
 }
 
 /// Returns what the highest of these layers says about the sandbox that says anything.
@@ -154,7 +178,7 @@ fn sandbox_in(layers: &[Table]) -> Option<bool> {
 
 /// Merges layers, the lowest first, and finds the programs and files that a `runner.toml` names. Those of the command line
 /// and the environment are absolute already.
-fn merged(mut layers: Vec<Table>, root: &Path) -> Result<Settings, ConfigError> {
+fn merged(mut layers: Vec<Table>, root: &Path, is_confined: bool) -> Result<Settings, ConfigError> {
     keep_with_their_server(&mut layers, SECTION);
     let Sections {
         runner: mut settings,
@@ -164,7 +188,7 @@ fn merged(mut layers: Vec<Table>, root: &Path) -> Result<Settings, ConfigError> 
         .map(|dir| root.join(expanded(&dir).unwrap_or(dir)));
     settings.temp_dir = settings.temp_dir.map(|dir| root.join(dir));
     if let Some(name) = settings.shell.as_deref().filter(|name| *name != BUILTIN)
-        && let Some(path) = in_path(name, root)
+        && let Some(path) = in_path(name, root, is_confined)
     {
         settings.shell = Some(text("shell", path)?);
     }
@@ -216,7 +240,7 @@ fn file_layers(
         .map(|path| ConfigFile::read(&ReadRoot::default(), path, Some("--no-config ignores it")))
         .transpose()?
         .flatten();
-    let way_out = "if you trust it, name the tree with --root; --no-config ignores it";
+    let way_out = "if you trust it, name the tree with --root; --no-tree-config ignores it";
     let asks = |file: &Option<ConfigFile>| {
         file.as_ref()
             .is_some_and(|file| file.asks_for_sandbox(profile))
@@ -233,7 +257,11 @@ fn file_layers(
         path: path.clone(),
         source,
     })?;
-    let tree = ConfigFile::read(&root, path, (!sources.root_given).then_some(way_out))?;
+    let tree = if sources.tree_file {
+        ConfigFile::read(&root, path, (!sources.root_given).then_some(way_out))?
+    } else {
+        None
+    };
     // The user's checkout of test262 must not join every tree.
     let names_suites = |file: &ConfigFile| {
         ["gtest", "test-root"]
@@ -366,7 +394,7 @@ fn check(table: Table) -> Result<(), toml::de::Error> {
 ///
 /// # Errors
 /// [`ConfigError::Path`]
-fn from_here(mut settings: Settings) -> Result<Settings, ConfigError> {
+fn from_here(mut settings: Settings, is_confined: bool) -> Result<Settings, ConfigError> {
     let absolute = |path: PathBuf| std::path::absolute(&path).unwrap_or(path);
     settings.test_root = settings.test_root.map(absolute);
     settings.expectations = settings.expectations.into_iter().map(absolute).collect();
@@ -385,7 +413,7 @@ fn from_here(mut settings: Settings) -> Result<Settings, ConfigError> {
         BUILTIN => Ok(shell),
         _ => text(
             "shell",
-            in_path(&shell, Path::new(".")).unwrap_or_else(|| absolute(shell.into())),
+            in_path(&shell, Path::new("."), is_confined).unwrap_or_else(|| absolute(shell.into())),
         ),
     });
     settings.shell = shell.transpose()?;
@@ -402,9 +430,11 @@ fn text(option: &'static str, path: PathBuf) -> Result<String, ConfigError> {
         })
 }
 
-/// Finds a bare program name (`--shell qjs`) in PATH, unless a file in `dir` has that name.
-fn in_path(name: &str, dir: &Path) -> Option<PathBuf> {
-    if name.contains(std::path::is_separator) || System::HOST.program(&dir.join(name)).exists() {
+/// Finds a bare program name (`--shell qjs`) in PATH, unless a file in `dir` has that name. If the tree `is_confined`, its
+/// files do not take the place of a program.
+fn in_path(name: &str, dir: &Path, is_confined: bool) -> Option<PathBuf> {
+    let is_file_here = !is_confined && System::HOST.program(&dir.join(name)).exists();
+    if name.contains(std::path::is_separator) || is_file_here {
         return None;
     }
     which::which(name).ok()
@@ -470,6 +500,7 @@ mod tests {
             untrusted: false,
             user_directory: None,
             file: !args.tree.no_config,
+            tree_file: true,
             profile: args.tree.profile.as_deref(),
             variables: &variables,
             options: args.settings,
@@ -649,6 +680,7 @@ mod tests {
         // With a file there is a layer below, so that the path goes through one.
         std::fs::write(root.path().join(SETTINGS_FILE), "jobs = 1\n").unwrap();
         let sources = Sources {
+            tree_file: true,
             root: root.path(),
             root_given: true,
             untrusted: false,

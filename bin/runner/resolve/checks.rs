@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use flotilla_messages::{System, with_bytes_shown};
 use flotilla_run::Request;
 
+use super::distrust;
 use super::error::ResolveError;
 use super::groups::Given;
 use super::mode::Mode;
@@ -14,6 +15,9 @@ pub fn check(given: &Given<'_>, request: &Request) -> Result<(), ResolveError> {
     let Given { args, mode, .. } = *given;
     names_as_text("TESTS", &given.located.tests)?;
     names_as_text("--exclude", &args.exclude)?;
+    if request.subject.is_confined() {
+        distrust::check(given, request)?;
+    }
     if *mode == Mode::Inquiry {
         return Ok(());
     }

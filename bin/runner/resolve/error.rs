@@ -4,6 +4,7 @@ use std::io;
 use std::path::PathBuf;
 
 use flotilla_messages::ExitCode;
+use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_run::tree::engines::NoGoogleTest;
 use flotilla_suites::OwnRunnerError;
 
@@ -26,6 +27,8 @@ pub enum ResolveError {
     SecondCheckout(PathBuf),
     #[error(transparent)]
     Foreign(#[from] ForeignTree),
+    #[error(transparent)]
+    Distrust(#[from] DistrustError),
     #[error(transparent)]
     Config(Box<ConfigError>),
     #[error("{0}: the name of a test is empty; is a variable unset?")]
@@ -69,10 +72,29 @@ impl ResolveError {
             | Self::EmptyName(_)
             | Self::NotText(_)
             | Self::Shard { .. }
+            | Self::Distrust(_)
             | Self::Refused(_)
             | Self::NotVerifiable(_) => ExitCode::Usage,
         }
     }
+}
+
+/// Why a command is refused with `--sandbox` or `--untrusted-tree`.
+#[derive(Debug, thiserror::Error)]
+pub enum DistrustError {
+    #[error(
+        "PATH has '{}', so the tree could replace git or ssh; with --sandbox or --untrusted-tree, remove that from PATH",
+        .0.display()
+    )]
+    Path(PathBuf),
+    #[error(
+        "{} leads through a link of the tree, to {}; with --sandbox or --untrusted-tree, name the target if you mean it",
+        .named.display(),
+        untrusted_text(.target.as_os_str().as_encoded_bytes(), LONG)
+    )]
+    Link { named: PathBuf, target: PathBuf },
+    #[error("cannot open the tree: {0}")]
+    Open(#[from] io::Error),
 }
 
 /// A part of a tree that belongs to neither the user nor root.

@@ -71,6 +71,7 @@ impl Given<'_> {
             root: located.root.clone(),
             is_root_named: located.is_named,
             no_config: args.tree.no_config,
+            no_tree_config: args.tree.no_tree_config,
             profile: args
                 .tree
                 .profile

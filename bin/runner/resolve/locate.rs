@@ -154,6 +154,10 @@ const MARKS: [&str; 3] = ["suite.toml", "testcfg.py", "v8_build_config.json"];
 ///
 /// # Errors
 /// [`ForeignTree`] with the first part that is another user's.
+#[allow(
+    clippy::disallowed_methods,
+    reason = "this runs before the tree is opened, and looks only at owners"
+)]
 fn check_owners(root: &Path) -> Result<(), ForeignTree> {
     let own = |path: &Path| match owner(path) {
         Some(uid) => Err(ForeignTree {

@@ -3,6 +3,7 @@
 //! Aliases, implications and conflicts of options end here. No later code sees an option.
 
 mod checks;
+mod distrust;
 mod error;
 mod groups;
 mod locate;
@@ -123,6 +124,7 @@ fn sources<'a>(args: &'a Args, located: &'a Located, environment: &'a Environmen
         untrusted: args.tree.untrusted_tree,
         user_directory: environment.config_directory.as_deref(),
         file: !args.tree.no_config,
+        tree_file: !args.tree.no_tree_config,
         profile: args.tree.profile.as_deref(),
         variables: &environment.variables,
         options,

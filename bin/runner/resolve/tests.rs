@@ -22,7 +22,7 @@ no-network = true
 ";
 
 /// Command lines with the names of their snapshots. A word `NAME=VALUE` in capitals is a variable.
-const COMMAND_LINES: [(&str, &str); 35] = [
+const COMMAND_LINES: [(&str, &str); 36] = [
     (
         "shorthand_in_a_variable",
         "FLOTILLA_RUNNER__NO_VARIANTS=true FLOTILLA_RUNNER__ISOLATES=false",
@@ -34,6 +34,7 @@ const COMMAND_LINES: [(&str, &str); 35] = [
     ("subcommand_among_tests", "mjsunit history"),
     ("test_list", "--test-list /lists/smoke.txt"),
     ("no_config", "--no-config"),
+    ("no_tree_config", "--no-tree-config"),
     ("profile", "--profile ci"),
     (
         "profile_of_environment",

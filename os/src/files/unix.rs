@@ -215,14 +215,6 @@ pub fn is_held_in_place(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::ResourceBusy
 }
 
-/// Removes a file, so that its name is free at once.
-///
-/// # Errors
-/// An error of the system.
-pub fn free_name(path: &Path) -> io::Result<()> {
-    std::fs::remove_file(path)
-}
-
 /// Does nothing: no program can keep others from replacing a file.
 ///
 /// # Errors

@@ -188,17 +188,6 @@ pub fn is_held_in_place(error: &io::Error) -> bool {
     matches!(code, Some(ERROR_ACCESS_DENIED | ERROR_SHARING_VIOLATION))
 }
 
-/// Removes a file, so that its name is free at once. Some file systems keep the name of a deleted file until the last
-/// program has closed it, so the file gets another name first.
-///
-/// # Errors
-/// An error of the system.
-pub fn free_name(path: &Path) -> io::Result<()> {
-    let aside = path.with_file_name(format!(".{:016x}.removed", fastrand::u64(..)));
-    fs::rename(path, &aside)?;
-    fs::remove_file(aside)
-}
-
 /// Checks that no program has opened a file in a way that keeps others from writing it.
 ///
 /// # Errors

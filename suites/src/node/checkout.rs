@@ -70,7 +70,7 @@ impl NodeCheckout {
             .map(special_command)
             .transpose()?
             .unwrap_or_default();
-        let runtime = Runtime::choose(options.host.as_deref(), &binary)?;
+        let runtime = Runtime::choose(run.root(), options.host.as_deref(), &binary)?;
         let status = status_files(run)?;
         let is_wrapped = !run.prefix.is_empty() || !around[0].is_empty();
         let facts = ask(run, &binary, &runtime, is_wrapped, warnings)?;
@@ -149,7 +149,7 @@ pub fn testcfg(dir: &ReadRoot) -> Result<Testcfg, TestcfgError> {
 fn status_files(run: &RunFacts) -> Result<Vec<NodeStatus>, OpenError> {
     let test_root = &run.test_root;
     let mut paths = vec![test_root.join("root.status")];
-    for suite in tree::suites(test_root) {
+    for suite in tree::suites(run.root(), test_root) {
         let dir = test_root.join(suite);
         match testcfg(&run.root().at(&dir)) {
             Ok(config) => paths.push(dir.join(config.section + ".status")),

@@ -276,7 +276,7 @@ pub fn facts(options: Options) -> Result<RunFacts, OpenError> {
     build.dir = dir.map(|(dir, _)| dir.clone());
 
     let ignored = OwnRunner::read(&options.root)?.ignored_suites;
-    let mut by_default = suites(&options.test_root());
+    let mut by_default = suites(&options.root, &options.test_root());
     by_default.retain(|suite| !ignored.contains(suite));
 
     let release = version(&options.root).and_then(|version| {
@@ -301,8 +301,8 @@ pub fn facts(options: Options) -> Result<RunFacts, OpenError> {
 }
 
 /// Returns the names of the suites in a directory, sorted. Those with a `suite.toml` count too.
-pub fn suites(test_root: &Path) -> Vec<String> {
-    let entries = std::fs::read_dir(test_root).into_iter().flatten().flatten();
+pub fn suites(root: &ReadRoot, test_root: &Path) -> Vec<String> {
+    let entries = root.list(test_root).into_iter().flatten().flatten();
     let is_suite = |dir: PathBuf| {
         [TESTCFG, crate::custom::FILE]
             .iter()

@@ -274,6 +274,10 @@ fn all_but_the_build(run: &RunFacts) -> impl Iterator<Item = PathBuf> {
 
 /// Returns the engine and the files beside it that it loads, relative to the root. A link counts only if it stays in the
 /// root or with the engine, or leads to a library: otherwise a tree could have any of the user's files sent along.
+#[allow(
+    clippy::disallowed_methods,
+    reason = "an engine may lie anywhere, and each of these files must be granted later"
+)]
 fn with_what_it_loads(root: &Path, engine: &Path) -> Vec<PathBuf> {
     let dir = engine.parent().unwrap_or(Path::new(""));
     let loaded = |name: &Path| {

@@ -162,6 +162,10 @@ fn is_suite(dir: &Path, name: &str) -> bool {
 }
 
 /// Returns the suite that an existing file belongs to, in whatever tree it lies. No program is run to find that out.
+#[allow(
+    clippy::disallowed_methods,
+    reason = "the file may be in any tree, and the answer only keeps it from being overwritten"
+)]
 pub fn suite_of_file(file: &Path) -> Option<String> {
     let file = file.real_path().ok().filter(|file| file.is_file())?;
     let name_of = |path: &Path| {

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::judge::PhaseSigns;
 use flotilla_messages::{Arg, Phase, Program, Trial, Uncaught};
+use flotilla_os::ReadRoot;
 use serde::Deserialize;
 use toml::Spanned;
 
@@ -196,23 +197,29 @@ impl Host {
     /// # Errors
     /// [`HostError`]: an unknown name, a file that cannot be read, or invalid contents.
     pub fn named(name: &str) -> Result<Self, HostError> {
+        Self::named_in(&ReadRoot::default(), name)
+    }
+
+    /// As [`Self::named`], for a run in this tree. If the file is the tree's, so is the prelude that it names.
+    ///
+    /// # Errors
+    /// As for [`Self::named`].
+    pub fn named_in(root: &ReadRoot, name: &str) -> Result<Self, HostError> {
         let unknown = match shipped(name) {
             Ok((text, prelude)) => return Self::parse(name, text, |_| Ok(prelude.to_owned())),
             Err(unknown) => unknown,
         };
-        let path = Path::new(name);
-        match flotilla_os::read(path) {
+        let (files, path) = root.for_named(name.as_ref());
+        match files.read(&path) {
             Ok(bytes) => Self::parse(name, &String::from_utf8_lossy(&bytes), |prelude| {
                 let path = path.with_file_name(prelude);
-                let bytes =
-                    flotilla_os::read(&path).map_err(|source| HostError::Read { path, source })?;
+                let bytes = files
+                    .read(&path)
+                    .map_err(|source| HostError::Read { path, source })?;
                 Ok(String::from_utf8_lossy(&bytes).into_owned())
             }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Err(unknown),
-            Err(source) => Err(HostError::Read {
-                path: path.to_owned(),
-                source,
-            }),
+            Err(source) => Err(HostError::Read { path, source }),
         }
     }
 
@@ -405,7 +412,7 @@ impl Host {
         let mentions = |text: &String| memchr::memmem::find(source, text.as_bytes()).is_some();
         let below = |dir: &String| {
             name.strip_prefix(dir.as_str())
-                .is_some_and(|rest| rest.starts_with('/'))
+                .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
         };
         // A test that must already fail to parse never runs, so it needs nothing from the host.
         let runs = matter

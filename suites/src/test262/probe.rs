@@ -71,7 +71,7 @@ const CANNOT_BLOCK: &str = "typeof Atomics === 'object' && (function () { \
 /// A host that cannot be read, or a shell on which tests cannot run.
 pub fn host_of(run: &RunFacts) -> Result<(Host, Option<String>), HostError> {
     let shell = match (&run.options.host, run.engine()) {
-        (Some(name), _) => return Ok((Host::named(name)?, None)),
+        (Some(name), _) => return Ok((Host::named_in(run.root(), name)?, None)),
         (None, Program::Builtin) => return Ok((Host::builtin()?, None)),
         (None, Program::Shell(shell)) => shell.relative(),
     };

@@ -65,7 +65,7 @@ impl V8Tree {
         let dialect = &detected.dialect;
         let build = match V8Build::read(&options, dialect, detected.newer) {
             Err(OpenError::NoBuild { dir, .. }) if has_only_custom_suites && !has_runner => {
-                root.list(&dir).map_err(ReadError::at(&dir))?;
+                drop(root.list(&dir).map_err(ReadError::at(&dir))?);
                 V8Build::assumed(&options, dialect)?
             }
             build => build?,

@@ -96,7 +96,11 @@ fn any_code_may_compute_the_tables() {
 #[test]
 fn an_untrusted_tree_runs_no_python_and_is_doubted() {
     let tree = tree();
-    let ran = list_tree(&tree, "touch ran", &["--untrusted-tree"]);
+    // A directory of an untrusted tree may not be in PATH.
+    let elsewhere = Fixture::empty();
+    let path = path_tree(&elsewhere, "touch ran");
+    let listing = ["--list-format=json", "mjsunit", "--untrusted-tree"];
+    let ran = run_with(&tree, "PATH", &path, &listing);
     is_whole_and_doubted(
         &ran,
         &[
@@ -106,7 +110,6 @@ fn an_untrusted_tree_runs_no_python_and_is_doubted() {
             "in a loop",
         ],
     );
-    let path = path_tree(&tree, "touch ran");
     let run = run_with(&tree, "PATH", &path, &["--untrusted-tree", "mjsunit"]);
     says(&run, 1, &[&format!("Doubtful: {WITHOUT_PYTHON}")]);
     assert!(!tree.path("ran").exists());

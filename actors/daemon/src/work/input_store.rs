@@ -2,6 +2,11 @@
 //!
 //! All of it blocks, so it runs on a thread of its own. A job is named by the link of its client.
 
+#![allow(
+    clippy::disallowed_methods,
+    reason = "these directories are the daemon's own"
+)]
+
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
 use std::path::{Path, PathBuf};

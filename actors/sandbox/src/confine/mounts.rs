@@ -63,6 +63,16 @@ pub(super) fn change_root(
     }
     // Only now do all mounts exist that have to become read-only.
     protect(visible)?;
+    // The old root is gone, so a link that appears at this moment leads to nothing that tests do not have anyway.
+    for path in visible
+        .protected
+        .iter()
+        .filter(|path| path.exists() && !path.is_symlink())
+    {
+        mount_bind_recursive(path, path)
+            .and_then(|()| read_only(path))
+            .doing(format_args!("make {} read-only", path.display()))?;
+    }
     for (alias, real) in &visible.aliases {
         // If this fails, the name is below a visible directory, and exists already.
         let _ = create_parent(alias).and_then(|()| symlink(real, alias));

@@ -71,6 +71,9 @@ pub(super) struct Visible {
     pub paths: BTreeMap<PathBuf, Permission>,
     /// Other names of these paths, such as `/bin` for `/usr/bin`.
     pub aliases: BTreeMap<PathBuf, PathBuf>,
+    /// Paths below a writable directory that are to be read-only. Tests may have made links of them, so they are never
+    /// looked up among the machine's files.
+    pub protected: Vec<PathBuf>,
 }
 
 impl Visible {
@@ -94,12 +97,21 @@ impl Visible {
             .read
             .iter()
             .map(|path| (Path::new(path), Permission::Read));
+        let is_in_writable = |path: &Path| {
+            let mut writable = confinement.write.iter().map(Path::new);
+            writable.any(|dir| path.starts_with(dir) && path != dir)
+        };
         for (path, permission) in devices.chain(read) {
-            if let Ok(real) = visible.resolve(path) {
+            if is_in_writable(path) {
+                visible.protected.push(path.to_owned());
+            } else if let Ok(real) = visible.resolve(path) {
                 visible.paths.insert(real, permission);
             }
         }
         for path in &confinement.write {
+            if is_in_writable(path.as_ref()) {
+                continue;
+            }
             let real = visible
                 .resolve(path.as_ref())
                 .doing(format_args!("find {}", path.display()))?;

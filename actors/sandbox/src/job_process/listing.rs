@@ -26,7 +26,8 @@ pub fn list_confined(
     let case = test_case(command, launcher.root())
         .ok_or_else(|| JobProcessError::Failed("the command is empty".into()))?;
     let tmp = scratch::path(&RunId::random(), None);
-    scratch::make(&tmp).map_err(|error| JobProcessError::Scratch(tmp.clone(), error))?;
+    scratch::make_beside(launcher.root(), &tmp)
+        .map_err(|error| JobProcessError::Scratch(tmp.clone(), error))?;
     let mut setup = JobSetup::for_sandbox(least, launcher, &tmp);
     setup.exec.output_cap = command.max_output;
     let result = actix_rt::System::new().block_on(run_alone(job_process, setup, case));

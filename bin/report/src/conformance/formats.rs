@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use flotilla_messages::Conclusion;
+use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_suites::TEST262;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use serde_json::json;
@@ -235,8 +236,21 @@ fn tables(scores: &Scores, depth: usize) -> Vec<String> {
     vec![table("area", &rows), table("edition", &editions(scores))]
 }
 
+/// Returns a name that a tree has chosen as Markdown that shows it.
+fn as_markdown(name: &str) -> String {
+    let mut text = String::new();
+    for letter in untrusted_text(name, NAME).chars() {
+        if "\\`*[]<>|&~$@".contains(letter) {
+            text.push('\\');
+        }
+        text.push(letter);
+    }
+    text
+}
+
 /// Formats a Markdown table that is also readable as plain text.
 fn table(title: &str, rows: &Rows) -> String {
+    let rows = Vec::from_iter(rows.iter().map(|(name, score)| (as_markdown(name), score)));
     let widths = rows.iter().map(|(name, _)| name.chars().count());
     // One long name in a record must not widen all rows.
     let width = widths.fold(title.len(), usize::max).min(100);
@@ -245,7 +259,7 @@ fn table(title: &str, rows: &Rows) -> String {
         "|-{:-<width$}-|-------:|-------:|--------:|--------:|\n",
         ""
     ));
-    for (name, score) in rows {
+    for (name, score) in &rows {
         let Score {
             passed,
             skipped,

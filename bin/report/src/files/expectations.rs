@@ -9,7 +9,6 @@
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 use std::sync::Arc;
 
 use flotilla_messages::{Cases, Event, EventKind, Outcome, Reporter, RunEnd, TestName, TestReport};
@@ -57,17 +56,11 @@ pub enum OldList {
 }
 
 impl OldList {
-    /// Reads a file that a run with this context replaces.
-    pub fn replaced(path: &Path, context: &Context) -> Self {
-        // Even to open a pipe would disturb its writer.
-        let bytes = if path.is_file() {
-            flotilla_os::read(path).unwrap_or_default()
-        } else {
-            Vec::new()
-        };
+    /// Returns the list of a file with these bytes, which a run with this context replaces.
+    pub fn replaced(bytes: &[u8], context: &Context) -> Self {
         let is_narrowed = context.selection_with_shard() != Context::ALL_TESTS;
         Self::Replaced {
-            text: String::from_utf8_lossy(&bytes).into_owned(),
+            text: String::from_utf8_lossy(bytes).into_owned(),
             is_narrowed,
         }
     }

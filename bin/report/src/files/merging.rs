@@ -3,20 +3,36 @@
 use std::collections::HashSet;
 use std::fs::{File, TryLockError};
 use std::io;
-use std::path::Path;
 use std::time::{Duration, Instant};
 
-use flotilla_os::Access;
+use flotilla_os::{Access, Destination};
 
 /// How long another run may take to update a list. A lock that is held for longer is not that of a run.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
 /// The time between two attempts to take the lock.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
+/// Changes a file from `old` to `new`, and keeps what others have changed meanwhile. If it is gone, it gets `new`.
+///
+/// # Errors
+/// The file is read-only, or cannot be read, so that lines might be lost.
+pub(super) fn update(file: &Destination, old: &[u8], new: &[u8]) -> io::Result<()> {
+    let _lock = lock_directory_of(file);
+    match file.read()? {
+        None => file.replace(new, Access::Usual),
+        Some((_, permissions)) if permissions.readonly() => {
+            Err(io::Error::other("it is read-only"))
+        }
+        Some((current, permissions)) => {
+            file.replace(&merged(old, new, &current), Access::Like(permissions))
+        }
+    }
+}
+
 /// Keeps other runs from updating a file until the result is dropped. The lock is on the directory, because an update
 /// replaces the file. `None` if there is no such lock to be had, as on some file systems.
-pub(super) fn lock_directory_of(path: &Path) -> Option<File> {
-    let directory = File::open(path.parent()?).ok()?;
+fn lock_directory_of(file: &Destination) -> Option<File> {
+    let directory = file.parent().ok()?.0.as_file().ok()?;
     let until = Instant::now() + LOCK_TIMEOUT;
     loop {
         match directory.try_lock() {
@@ -26,30 +42,6 @@ pub(super) fn lock_directory_of(path: &Path) -> Option<File> {
             }
             Err(_) => return None,
         }
-    }
-}
-
-/// Returns who may use the new version of a file: those who may use the old one.
-///
-/// # Errors
-/// The file is read-only.
-pub(super) fn access_of(path: &Path) -> io::Result<Access> {
-    match path.metadata().map(|found| found.permissions()) {
-        Ok(permissions) if permissions.readonly() => Err(io::Error::other("it is read-only")),
-        Ok(permissions) => Ok(Access::Like(permissions)),
-        Err(_) => Ok(Access::Usual),
-    }
-}
-
-/// Returns what a file is to have, if this run has changed its text from `old` to `new`.
-///
-/// # Errors
-/// The file exists but cannot be read, so that lines might be lost.
-pub(super) fn merged_with_file(path: &Path, old: &[u8], new: &[u8]) -> io::Result<Vec<u8>> {
-    match flotilla_os::read(path) {
-        Ok(current) => Ok(merged(old, new, &current)),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(new.to_vec()),
-        Err(error) => Err(error),
     }
 }
 

@@ -4,11 +4,6 @@
 //! whole at the run's end, a [`ReportLog`] while the run goes on. A report that cannot be written never ends a run, but it
 //! becomes part of the conclusion.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "reports may go to pipes and devices"
-)]
-
 mod delivery;
 mod error;
 pub mod expectations;
@@ -18,7 +13,7 @@ mod merging;
 pub mod regenerate;
 pub mod v8_logs;
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{File, FileType};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -26,11 +21,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use flotilla_messages::{Omission, RunEnd, System};
 use flotilla_os::files::{
-    check_not_locked, free_name, is_device, is_held_in_place, is_pipe, make_private,
-    mark_as_being_written, private_options,
+    check_not_locked, is_device, is_held_in_place, is_pipe, make_private, mark_as_being_written,
 };
 use flotilla_os::stdio::{names_stream, open_pipe_if_read, standard_stream, wait_for_room};
-use flotilla_os::{Access, PathExt, ReadRoot, WriteRoot};
+use flotilla_os::{Access, Destination, PathExt, ReadRoot};
 use flotilla_suites::{default_test_root, has_suite, is_google_test, suite_of_file};
 
 use self::delivery::{Delivery, Outlet, STALL_TIMEOUT, Sink, no_reader, open_pipe};
@@ -50,7 +44,7 @@ pub struct ReportFiles {
 }
 
 impl ReportFiles {
-    /// Returns the files of a run in the tree at `root`. If that is confined, none may be reached by a link in the tree.
+    /// Returns the files of a run in the tree at `root`, whose links [do not redirect them](ReadRoot::destination).
     pub fn for_tree(root: &ReadRoot) -> Self {
         Self {
             root: root.clone(),
@@ -84,7 +78,7 @@ impl ReportFiles {
             "a suite, and the option needs a file name".into()
         } else if let Some(suite) = suite_of_file(path) {
             format!("a file of the suite {suite}; name another file, or remove it first")
-        } else if self.inputs.contains(&followed(path)) || is_google_test(path) {
+        } else if self.inputs.contains(&self.place(path)) || is_google_test(path) {
             "an input of the tests".into()
         } else {
             return Ok(());
@@ -106,8 +100,27 @@ impl ReportFiles {
     /// # Errors
     /// As for [`Self::file`].
     pub fn list(&mut self, path: &Path) -> Result<ReportFile, ReportError> {
-        self.take(path)?;
-        ReportFile::delivered(path, Arc::clone(&self.delivery))
+        let destination = self.take(path)?;
+        ReportFile::delivered(path, destination, Arc::clone(&self.delivery))
+    }
+
+    /// Returns what the file of a report has now; nothing if there is none, or if it is no regular file.
+    ///
+    /// # Errors
+    /// [`ReportError`] if it cannot be read.
+    pub fn old_content(&self, path: &Path) -> Result<Vec<u8>, ReportError> {
+        // Even to open a pipe would disturb its writer.
+        if !path.is_file() {
+            return Ok(Vec::new());
+        }
+        let destination = self.root.destination(path);
+        let read = destination.check().and_then(|()| destination.read());
+        let found = read.map_err(|source| ReportError::new(path, source))?;
+        Ok(found.map(|(bytes, _)| bytes).unwrap_or_default())
+    }
+
+    fn place(&self, path: &Path) -> PathBuf {
+        self.root.destination(path).path().to_owned()
     }
 
     /// Takes and opens the file of a report that is written during the run: after what it contains if `append` is
@@ -116,28 +129,22 @@ impl ReportFiles {
     /// # Errors
     /// As for [`Self::file`].
     pub fn log(&mut self, path: &Path, append: bool) -> Result<ReportLog, ReportError> {
-        self.log_with(path, append, File::options())
+        self.log_with(path, append, &Access::Usual)
     }
 
     fn log_with(
         &mut self,
         path: &Path,
         append: bool,
-        mut options: OpenOptions,
+        access: &Access,
     ) -> Result<ReportLog, ReportError> {
         self.refuse_own_file(path)?;
-        self.take(path)?;
-        let mut open = || match standard_stream(path)? {
-            Some(stream) => Ok(stream),
-            None if fs::metadata(path).is_ok_and(|meta| is_pipe(meta.file_type())) => {
-                open_pipe(path)
-            }
-            None => options
-                .write(true)
-                .create(true)
-                .append(append)
-                .truncate(!append)
-                .open(path),
+        let destination = self.take(path)?;
+        let open = || match (standard_stream(path)?, special_kind(path, &destination)) {
+            (Some(stream), _) => Ok(stream),
+            (None, Some(kind)) if is_pipe(kind) => open_pipe(path),
+            (None, Some(_)) => open_device(path),
+            (None, None) => destination.open_log(append, access),
         };
         let file = open().map_err(|source| ReportError::new(path, source))?;
         Ok(ReportLog {
@@ -160,11 +167,11 @@ impl ReportFiles {
     ) -> Result<ReportLog, ReportError> {
         let file = match opened {
             Some(file) => {
-                self.taken.push((path.to_owned(), followed(path)));
+                self.taken.push((path.to_owned(), self.place(path)));
                 file
             }
             None => {
-                let file = opened.insert(self.log_with(path, false, private_options())?.file);
+                let file = opened.insert(self.log_with(path, false, &Access::Private)?.file);
                 if file.metadata().is_ok_and(|file| file.is_file()) {
                     if let Err(error) = mark_as_being_written(file) {
                         log::debug!("cannot lock {}: {error}", path.display());
@@ -254,13 +261,19 @@ impl ReportFiles {
         self.lost().is_empty()
     }
 
-    fn take(&mut self, path: &Path) -> Result<(), ReportError> {
-        // A terminal or /dev/null takes any number of reports.
-        if fs::metadata(path).is_ok_and(|meta| is_device(meta.file_type())) {
-            return Ok(());
+    fn take(&mut self, path: &Path) -> Result<Destination, ReportError> {
+        let destination = self.root.destination(path);
+        // A standard stream is open already, so no link is written through.
+        if !matches!(standard_stream(path), Ok(Some(_))) {
+            destination
+                .check()
+                .map_err(|source| ReportError::new(path, source))?;
         }
-        refuse_links(&self.root, path).map_err(|source| ReportError::new(path, source))?;
-        let new = followed(path);
+        // A terminal or /dev/null takes any number of reports.
+        if special_kind(path, &destination).is_some_and(is_device) {
+            return Ok(destination);
+        }
+        let new = destination.path().to_owned();
         let mut taken = self.taken.iter();
         if let Some((first, _)) =
             taken.find(|(_, taken)| System::HOST.may_be_same_file(taken, &new))
@@ -271,7 +284,7 @@ impl ReportFiles {
             });
         }
         self.taken.push((path.to_owned(), new));
-        Ok(())
+        Ok(destination)
     }
 }
 
@@ -305,11 +318,12 @@ impl AddedReport {
     ///
     /// # Errors
     /// [`ReportError`] with the system's error.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the CI system names this file, which is outside the tree"
+    )]
     pub fn write(&self, bytes: &[u8]) -> Result<(), ReportError> {
-        let opened = OpenOptions::new()
-            .append(true)
-            .create(true)
-            .open(&self.path);
+        let opened = File::options().append(true).create(true).open(&self.path);
         opened
             .and_then(|mut file| file.write_all(bytes))
             .map_err(|source| ReportError::new(&self.path, source))
@@ -385,9 +399,6 @@ impl Write for ReportLog {
     }
 }
 
-/// The number of links that the kernel follows in one path.
-const MAX_LINKS: u32 = 40;
-
 /// A file that is written at the run's end, and again if the conclusion changes after that.
 #[derive(Debug)]
 pub struct ReportFile {
@@ -404,8 +415,8 @@ pub struct ReportFile {
 /// Where the bytes of a report go.
 #[derive(Debug)]
 enum Target {
-    /// A file at this path, which is no link, or none yet. It is replaced as a whole.
-    Replaced(PathBuf),
+    /// A regular file, or none yet. It is replaced as a whole.
+    Replaced(Destination),
     /// Anything else, which takes a report only once.
     Once(Arc<Outlet>),
 }
@@ -417,15 +428,20 @@ impl ReportFile {
     /// As for `delivered`.
     #[cfg(test)]
     pub fn check(path: &Path) -> Result<Self, ReportError> {
-        Self::delivered(path, Arc::default())
+        Self::delivered(path, ReadRoot::default().destination(path), Arc::default())
     }
 
     /// Checks, as far as possible now, that the file can be written later. Its `delivery` is observed.
     ///
     /// # Errors
     /// [`ReportError`] if its directory is missing or not writable, or the file itself is not writable.
-    pub(crate) fn delivered(path: &Path, delivery: Arc<Delivery>) -> Result<Self, ReportError> {
-        let target = Target::new(path).map_err(|source| ReportError::new(path, source))?;
+    pub(crate) fn delivered(
+        path: &Path,
+        destination: Destination,
+        delivery: Arc<Delivery>,
+    ) -> Result<Self, ReportError> {
+        let target =
+            Target::new(path, destination).map_err(|source| ReportError::new(path, source))?;
         Ok(Self {
             path: path.to_owned(),
             target,
@@ -450,18 +466,15 @@ impl ReportFile {
     /// # Errors
     /// [`ReportError`] with the system's error. The file then stays as it is.
     pub fn update(&self, old: &[u8], new: &[u8]) -> Result<(), ReportError> {
-        let Target::Replaced(path) = &self.target else {
+        let Target::Replaced(destination) = &self.target else {
             return self.write(new);
         };
-        let _lock = merging::lock_directory_of(path);
-        let updated = merging::merged_with_file(path, old, new)
-            .and_then(|merged| replace(path, &merged, merging::access_of(path)?));
-        if let Err(source) = updated {
+        if let Err(source) = merging::update(destination, old, new) {
             let error = ReportError::new(&self.path, source);
             self.delivery.lose(&error);
             return Err(error);
         }
-        self.delivery.note_written(path);
+        self.delivery.note_written(destination.path());
         Ok(())
     }
 
@@ -492,16 +505,16 @@ impl ReportFile {
         if self.is_lost() {
             return Ok(());
         }
-        let path = match &self.target {
-            Target::Replaced(path) => path,
+        let destination = match &self.target {
+            Target::Replaced(destination) => destination,
             Target::Once(outlet) => {
                 self.delivery.hold(outlet, bytes);
                 return Ok(());
             }
         };
         let has_earlier_version = self.is_written.swap(true, Ordering::Relaxed);
-        let Err(source) = replace(path, bytes, access) else {
-            self.delivery.note_written(path);
+        let Err(source) = destination.replace(bytes, access) else {
+            self.delivery.note_written(destination.path());
             return Ok(());
         };
         if has_earlier_version {
@@ -516,11 +529,13 @@ impl ReportFile {
 
     /// Removes what the file has now. One that cannot be removed, because it is mounted there or open, is emptied.
     pub fn discard_old(&self) {
-        if let Target::Replaced(path) = &self.target
-            && free_name(path).is_err_and(|error| is_held_in_place(&error))
+        if let Target::Replaced(destination) = &self.target
+            && destination
+                .remove()
+                .is_err_and(|error| is_held_in_place(&error))
         {
             // If this fails, so does writing the report, which says why.
-            let _ = fs::write(path, "");
+            let _ = destination.open_log(false, &Access::Usual);
         }
     }
 
@@ -550,62 +565,37 @@ impl ReportFile {
 }
 
 impl Target {
-    fn new(path: &Path) -> io::Result<Self> {
+    fn new(path: &Path, destination: Destination) -> io::Result<Self> {
         let once = |sink| Self::Once(Outlet::new(path, sink));
         if let Some(file) = standard_stream(path)? {
             return Ok(once(Sink::Stream(file)));
         }
-        match fs::metadata(path).map(|meta| meta.file_type()) {
-            Ok(kind) if kind.is_dir() => Err(io::ErrorKind::IsADirectory.into()),
-            Ok(kind) if is_pipe(kind) => Ok(once(Sink::Pipe(open_pipe_if_read(path)?))),
-            Ok(kind) if !kind.is_file() => {
-                let device = OpenOptions::new().write(true).open(path)?;
-                Ok(once(Sink::Device(device)))
-            }
-            _ => {
-                let path = followed(path);
-                // A path through `..` into a missing directory would be refused below, in other words.
-                path.parent().map(fs::metadata).transpose()?;
-                let (dir, name) = directory_and_name(&path)?;
+        match special_kind(path, &destination) {
+            Some(kind) if is_pipe(kind) => Ok(once(Sink::Pipe(open_pipe_if_read(path)?))),
+            Some(_) => Ok(once(Sink::Device(open_device(path)?))),
+            None if path.is_dir() => Err(io::ErrorKind::IsADirectory.into()),
+            None => {
+                let (dir, name) = destination.parent()?;
                 dir.draft_with(name, Access::Usual)?;
-                check_not_locked(&path)?;
-                Ok(Self::Replaced(path))
+                check_not_locked(destination.path())?;
+                Ok(Self::Replaced(destination))
             }
         }
     }
 }
 
-/// Returns the path that a path leads to when all links are followed, whether a file is there or not.
-pub(crate) fn followed(path: &Path) -> PathBuf {
-    let mut path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
-    for _ in 0..MAX_LINKS {
-        let Ok(target) = fs::read_link(&path) else {
-            break;
-        };
-        path.pop();
-        path.push(target);
+/// Returns the kind of a pipe or a device. These are opened by their paths, so none counts that a tree may have put there.
+fn special_kind(path: &Path, destination: &Destination) -> Option<FileType> {
+    if destination.is_exposed() || destination.path().is_symlink() {
+        return None;
     }
-    match (path.parent().map(Path::real_path), path.file_name()) {
-        (Some(Ok(parent)), Some(name)) => parent.join(name),
-        _ => path,
-    }
+    let kind = path.metadata().ok()?.file_type();
+    (!kind.is_file() && !kind.is_dir()).then_some(kind)
 }
 
-/// Writes a file under another name and renames it, so that nobody sees half of it.  `path` must be [`followed`] already.
-pub(crate) fn replace(path: &Path, bytes: &[u8], access: Access) -> io::Result<()> {
-    let (dir, name) = directory_and_name(path)?;
-    let mut draft = dir.draft_with(name, access)?;
-    draft.file.write_all(bytes)?;
-    draft.replace()
-}
-
-/// Opens the directory of a path that is [`followed`]. A test may have replaced it by a link since, and may still run.
-fn directory_and_name(path: &Path) -> io::Result<(WriteRoot, &Path)> {
-    let name = Path::new(path.file_name().unwrap_or_default());
-    Ok((
-        WriteRoot::open_without_links(path.parent().unwrap_or(path))?,
-        name,
-    ))
+#[expect(clippy::disallowed_methods, reason = "see `special_kind`")]
+fn open_device(path: &Path) -> io::Result<File> {
+    File::options().write(true).open(path)
 }
 
 /// Whether a tree may have nothing written to this path below its root: commands would be run from there.
@@ -617,30 +607,10 @@ pub fn is_protected(path: &Path) -> bool {
     })
 }
 
-/// Checks a path to which the user wants something written.
-///
-/// # Errors
-/// The root is confined, and a link in the tree decides where the path leads.
-pub fn refuse_links(root: &ReadRoot, path: &Path) -> io::Result<()> {
-    let is_in_tree = |link: &Path| {
-        link.parent()
-            .and_then(|dir| dir.real_path().ok())
-            .is_some_and(|dir| dir.starts_with(root))
-    };
-    if root.is_confined()
-        && std::path::absolute(path)?
-            .ancestors()
-            .any(|part| part.is_symlink() && is_in_tree(part))
-    {
-        return Err(io::Error::other(
-            "with --sandbox or --untrusted-tree, reports follow no links in the tree",
-        ));
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]

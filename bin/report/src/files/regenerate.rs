@@ -15,10 +15,10 @@ use flotilla_messages::{
     Arg, Event, EventKind, Judge, NodeJudge, NodeTemplate, Outcome, Output, Reporter, RunEnd,
     Stream, TestCase, TestReport,
 };
-use flotilla_os::{Access, PathExt, WriteRoot};
+use flotilla_os::{Access, Destination, PathExt, ReadRoot, WriteRoot};
 
 use super::delivery::Delivery;
-use super::{ReportError, ReportFiles, followed, is_protected, outlook, replace};
+use super::{ReportError, ReportFiles, is_protected, outlook};
 use crate::console::Console;
 use crate::context::Context;
 use crate::format::counted;
@@ -381,19 +381,26 @@ fn write_expected(root: &Path, path: &Path, bytes: &[u8]) -> Result<(), ReportEr
     create().map_err(|source| ReportError::new(path, source))?;
     let (target, permissions) = check_expected(root, path)?;
     let access = permissions.map_or(Access::Usual, Access::Like);
-    replace(&target, bytes, access).map_err(|source| ReportError::new(path, source))
+    target
+        .replace(bytes, access)
+        .map_err(|source| ReportError::new(path, source))
 }
 
 /// Checks whether a file may be written. Returns the path behind all links, and the permissions that the file has.
 ///
 /// # Errors
 /// As for [`write_expected`], as far as it is known before.
-fn check_expected(root: &Path, path: &Path) -> Result<(PathBuf, Option<Permissions>), ReportError> {
+fn check_expected(
+    root: &Path,
+    path: &Path,
+) -> Result<(Destination, Option<Permissions>), ReportError> {
     try_check(root, path).map_err(|source| ReportError::new(path, source))
 }
 
-fn try_check(root: &Path, path: &Path) -> io::Result<(PathBuf, Option<Permissions>)> {
-    let target = followed(path);
+fn try_check(root: &Path, path: &Path) -> io::Result<(Destination, Option<Permissions>)> {
+    // Several tests may share one file through links. Where they lead is checked, and then no link is followed again.
+    let destination = ReadRoot::default().destination(path);
+    let target = destination.path();
     let Ok(inside) = target.strip_prefix(root.real_path()?) else {
         return Err(io::Error::other(format!(
             "it leads out of the tree, to {}",
@@ -405,7 +412,7 @@ fn try_check(root: &Path, path: &Path) -> io::Result<(PathBuf, Option<Permission
             "it belongs to version control, or has the tree's settings",
         ));
     }
-    let permissions = match fs::metadata(&target) {
+    let permissions = match fs::metadata(target) {
         Ok(meta) if !meta.is_file() => return Err(io::Error::other("it is not a regular file")),
         Ok(meta) if meta.permissions().readonly() => {
             return Err(io::Error::other("it is read-only"));
@@ -414,7 +421,7 @@ fn try_check(root: &Path, path: &Path) -> io::Result<(PathBuf, Option<Permission
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
         Err(error) => return Err(error),
     };
-    Ok((target, permissions))
+    Ok((destination, permissions))
 }
 
 #[cfg(test)]

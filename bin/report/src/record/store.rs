@@ -100,6 +100,10 @@ impl RecordStore {
     ///
     /// # Errors
     /// The directory cannot be read, or was planted in a build.
+    #[allow(
+        clippy::disallowed_methods,
+        reason = "the store of a confined tree is not in it"
+    )]
     pub fn numbers(&self) -> Result<Vec<u64>, RecordError> {
         let entries = match self.check().and_then(|()| self.dir.read_dir()) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -206,6 +210,10 @@ impl RecordStore {
     }
 
     /// Removes a record, if that is possible. Who is reading it can go on.
+    #[allow(
+        clippy::disallowed_methods,
+        reason = "the store of a confined tree is not in it"
+    )]
     pub fn remove(&self, number: u64) {
         if let Err(error) = self
             .check()

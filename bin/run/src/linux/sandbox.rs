@@ -124,11 +124,12 @@ fn confinement(root: &TreeRoot, inputs: Inputs) -> Result<Confinement, SandboxEr
         .chain(libraries);
     let spelt = spelt.chain(for_scripts).chain(root.as_named.clone());
     let spelt = spelt.filter(|path| path.real_path().is_ok_and(|real| granted.contains(&real)));
-    let read_only = READ_ONLY
-        .iter()
-        .map(|name| root.join(name))
-        .filter(|path| !path.is_symlink());
-    let read: BTreeSet<PathBuf> = spelt.chain(read_only).collect();
+    // The job process follows their links, so none may pass through the tree. The tree's own links work by themselves.
+    let mut read: BTreeSet<PathBuf> = spelt
+        .filter(|path| !root.controls(path) && !path.starts_with(root))
+        .collect();
+    read.extend(granted.iter().cloned());
+    read.extend(READ_ONLY.map(|name| root.join(name)));
     Ok(Confinement {
         extent: Extent::Partial,
         network: JobNetwork::Loopback,

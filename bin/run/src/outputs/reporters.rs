@@ -266,11 +266,10 @@ impl<'a> Reporters<'a> {
             Some((products, subject)) => known_list(path, subject, products)?,
             None => None,
         };
+        let bytes = self.files.old_content(path)?;
         let old = match index {
-            Some(_) => OldList::Updated(
-                flotilla_os::read(path).map_err(|source| ReportError::new(path, source))?,
-            ),
-            None => OldList::replaced(path, self.context),
+            Some(_) => OldList::Updated(bytes),
+            None => OldList::replaced(&bytes, self.context),
         };
         // A list may lie among the tests, but a file of another kind there is one of them.
         let file = if old.is_list() {

@@ -9,6 +9,8 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use flotilla_os::ReadRoot;
+
 use super::git::{Git, GitError};
 
 /// A change of more files, such as a merge or a new format, points to no tests in particular.
@@ -60,7 +62,7 @@ impl Change {
     ) -> Result<Self, ChangeError> {
         let is_file = name.exists() && !name.is_dir();
         let diff = if is_file {
-            read_diff(name)?
+            read_diff(git.root, name)?
         } else {
             let revision = name.display().to_string();
             match git.first_diff(repository, &[&[&revision]], MAX_DIFF_BYTES) {
@@ -160,13 +162,9 @@ impl Change {
 }
 
 /// Reads a file with a diff; `None` if it is too long.
-fn read_diff(path: &Path) -> Result<Option<Vec<u8>>, ChangeError> {
+fn read_diff(root: &ReadRoot, path: &Path) -> Result<Option<Vec<u8>>, ChangeError> {
     let mut diff = Vec::new();
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "the user names this file, which may be a pipe"
-    )]
-    std::fs::File::open(path)
+    root.open_named(path)
         .and_then(|file| file.take(MAX_DIFF_BYTES as u64 + 1).read_to_end(&mut diff))
         .map_err(|source| ChangeError::Read(path.into(), source))?;
     let is_header = |line: &[u8]| line.starts_with(b"+++ ") || line.starts_with(b"diff ");

@@ -76,7 +76,7 @@ pub enum GitError {
 
 /// Runs git for a tree.
 pub struct Git<'a> {
-    root: &'a TreeRoot,
+    pub(super) root: &'a TreeRoot,
     request: &'a Request,
     timeout: Duration,
 }
@@ -161,19 +161,20 @@ impl<'a> Git<'a> {
             max_output: MAX_LIST,
         };
 
-        let top = session.path(dir, "--show-toplevel")?;
         if self.root.is_confined() {
             let mut sandbox = SandboxedCommands::new(self.root, self.request);
-            // The tree may be a part of a repository, or a worktree.
-            let above =
-                Some(top.clone()).filter(|top| self.root.starts_with(top) && is_repository(top));
-            let whole = above
-                .into_iter()
-                .chain([session.path(dir, "--git-common-dir")?]);
-            sandbox.let_read(whole.filter(|path| !path.starts_with(self.root)).collect());
+            // Below the root, tests may have left a `.git` that names any repository.
+            let start = if self.root.controls(dir) {
+                self.root.as_ref()
+            } else {
+                dir
+            };
+            let mut parts = repository_parts(start);
+            parts.retain(|path| !path.starts_with(self.root));
+            sandbox.let_read(parts);
             session.runner = Box::new(sandbox);
         }
-
+        let top = session.path(dir, "--show-toplevel")?;
         Ok((session, top))
     }
 
@@ -206,6 +207,35 @@ impl<'a> Git<'a> {
         }
         Ok(changed)
     }
+}
+
+/// Returns the directories that git must read for the repository of `dir`: its top, and its data if that is elsewhere, as for
+/// a worktree or a submodule. git itself cannot be asked, since it would read whatever the tree tells it to.
+fn repository_parts(dir: &Path) -> Vec<PathBuf> {
+    let Some(top) = dir.ancestors().find(|top| is_repository(top)) else {
+        return Vec::new();
+    };
+    let files = ReadRoot::default();
+    let named_in = |file: &Path, prefix: &str| {
+        let text = files.text(file)?;
+        let named = text.strip_prefix(prefix)?.trim_end();
+        file.with_file_name(named).real_path().ok()
+    };
+    let marker = top.join(".git");
+    let mut parts = vec![top.to_owned()];
+    // A test may have written the file, so something outside the tree must agree with it.
+    if let Some(data) = named_in(&marker, "gitdir: ") {
+        let is_submodule = top
+            .ancestors()
+            .skip(1)
+            .any(|above| data.starts_with(above.join(".git/modules")));
+        if named_in(&data.join("gitdir"), "") == Some(marker) && !data.starts_with(top) {
+            parts.extend(named_in(&data.join("commondir"), ""));
+        } else if is_submodule {
+            parts.push(data);
+        }
+    }
+    parts
 }
 
 /// Where git runs.

@@ -34,7 +34,11 @@ pub(super) fn recall_in(setup: &TreeSetup, request: &Request) -> Result<Arc<Reca
     }
     let mut recalled = Recalled::default();
     if let Some(path) = &selection.test_list {
-        recalled.list = Some(TestList::read(path, selection.tests.is_empty())?);
+        recalled.list = Some(TestList::read(
+            &setup.root,
+            path,
+            selection.tests.is_empty(),
+        )?);
     }
     for text in &selection.filters {
         recalled.filters.push(text.parse()?);

@@ -61,7 +61,7 @@ impl TreeSetup {
             TreeRoot::new(request, home).map_err(|source| PlanError::Root(path.clone(), source))?;
         Ok(Self {
             options: options(request, &root),
-            choices: builds::choose(&request.subject.builds, path)?,
+            choices: builds::choose(&request.subject.builds, &root)?,
             root,
         })
     }

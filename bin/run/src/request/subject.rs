@@ -16,6 +16,8 @@ pub struct Subject {
     pub is_root_named: bool,
     /// Whether the files of settings were ignored.
     pub no_config: bool,
+    /// Whether the tree's file was ignored.
+    pub no_tree_config: bool,
     /// The profile of these files that applies.
     pub profile: Option<String>,
     /// Whether the tree may choose no programs, and none of its links is followed out of it.
@@ -80,6 +82,7 @@ impl Subject {
     pub(super) fn options_of_sources(&self) -> OptionList {
         let mut list = OptionList::default();
         list.switch("no-config", self.no_config);
+        list.switch("no-tree-config", self.no_tree_config);
         list.switch("untrusted-tree", self.untrusted_tree);
         list.single("profile", self.profile.as_ref());
         list
@@ -91,6 +94,7 @@ impl Subject {
             root: _,
             is_root_named: _,
             no_config: _,
+            no_tree_config: _,
             profile: _,
             untrusted_tree: _,
             sandbox: _,

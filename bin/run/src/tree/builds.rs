@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::ExitCode;
+use flotilla_os::ReadRoot;
 use flotilla_suites::{Options, Shell, Tree, host_arch};
 
 use crate::request::Builds;
@@ -95,9 +96,9 @@ impl Choice {
 ///
 /// # Errors
 /// [`BuildsError`] for invalid values, and for `--gn` if there is no build.
-pub fn choose(builds: &Builds, root: &Path) -> Result<Vec<Choice>, BuildsError> {
+pub fn choose(builds: &Builds, root: &ReadRoot) -> Result<Vec<Choice>, BuildsError> {
     let outdirs = if builds.gn {
-        vec![Some(latest(&root.join(OUT_GN))?)]
+        vec![Some(latest(root, &root.join(OUT_GN))?)]
     } else {
         outdirs(builds.outdir.as_deref(), root)?
     };
@@ -220,8 +221,8 @@ fn plain_mode(mode: &str) -> String {
 }
 
 /// The most recently changed directory in `dir`.
-fn latest(dir: &Path) -> Result<PathBuf, BuildsError> {
-    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
+fn latest(root: &ReadRoot, dir: &Path) -> Result<PathBuf, BuildsError> {
+    let entries = root.list(dir).into_iter().flatten().flatten();
     let built = entries.filter_map(|entry| {
         let found = std::fs::metadata(entry.path())
             .ok()
@@ -244,7 +245,7 @@ mod tests {
             mode: mode.map(Into::into),
             ..builds.clone()
         };
-        let chosen = choose(&builds, Path::new("/v8")).unwrap();
+        let chosen = choose(&builds, &Path::new("/v8").into()).unwrap();
         chosen.iter().map(Choice::label).collect()
     }
 
@@ -278,7 +279,9 @@ mod tests {
                 arch: Some(arch.into()),
                 ..builds
             };
-            choose(&builds, Path::new("/v8")).unwrap_err().to_string()
+            choose(&builds, &Path::new("/v8").into())
+                .unwrap_err()
+                .to_string()
         };
         assert!(refused(Builds::default(), "x64,,arm").contains("'x64,,arm' for --arch"));
         for odd in ["x64", "x64.release,", ".debug"] {
@@ -303,7 +306,7 @@ mod tests {
                 outdir: Some(value.into()),
                 ..Builds::default()
             };
-            let chosen = choose(&builds, root.path()).unwrap();
+            let chosen = choose(&builds, &root.path().into()).unwrap();
             chosen.iter().map(Choice::label).collect()
         };
         assert_eq!(chosen("out.gn/a,out.gn/b"), ["out.gn/a", "out.gn/b"]);
@@ -328,7 +331,7 @@ mod tests {
             gn: true,
             ..Builds::default()
         };
-        let chosen = choose(&builds, root.path()).unwrap();
+        let chosen = choose(&builds, &root.path().into()).unwrap();
         assert_eq!(chosen[0].outdir.as_deref(), Some(Path::new("out.gn/new")));
     }
 
@@ -346,7 +349,7 @@ mod tests {
             mode: Some("Release,Debug".into()),
             ..builds.clone()
         };
-        let chosen = choose(&with_modes, root.path()).unwrap();
+        let chosen = choose(&with_modes, &root.path().into()).unwrap();
         assert_eq!(
             chosen[0].shell_dir.as_deref(),
             Some(Path::new("out/Release"))
@@ -360,13 +363,13 @@ mod tests {
             buildbot: false,
             ..with_modes
         };
-        let plain = choose(&plain, root.path()).unwrap();
+        let plain = choose(&plain, &root.path().into()).unwrap();
         assert_eq!(
             (plain[0].shell_dir.as_deref(), plain[0].outdir.as_deref()),
             (None, None)
         );
         assert_eq!(plain[1].outdir.as_deref(), Some(Path::new("out/Debug")));
-        let without = choose(&builds, root.path());
+        let without = choose(&builds, &root.path().into());
         assert_eq!(without, Err(BuildsError::NoMode));
     }
 }

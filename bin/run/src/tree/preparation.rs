@@ -1,13 +1,12 @@
 //! What some options need of the machine before a test runs: Valgrind's script, and directories.
 
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::{ExitCode, with_bytes_shown};
 use flotilla_os::process::RunId;
 use flotilla_os::process::scratch::short_temp_dir;
-use flotilla_os::{PathExt, ReadRoot};
-use flotilla_report::refuse_links;
+use flotilla_os::{Access, PathExt, ReadRoot};
 use flotilla_suites::TreeFeatures;
 
 use crate::request::Invocation;
@@ -102,23 +101,24 @@ pub fn temp_dir(
         None => {
             // A test that needs the directory would fail as if its engine were broken.
             let path = std::env::temp_dir();
-            try_writing(&path).map_err(|source| PreparationError::TempDir(path, source))?;
+            try_writing(&path, root).map_err(|source| PreparationError::TempDir(path, source))?;
             return Ok(None);
         }
     };
-    let real = refuse_links(root, &path)
-        .and_then(|()| std::fs::create_dir_all(&path))
-        .and_then(|()| try_writing(&path));
-    real.map(Some)
+    let dir = root.directory_destination(&path);
+    dir.check()
+        .and_then(|()| dir.create_directory())
+        .and_then(|_| try_writing(&path, root))
+        .map(Some)
         .map_err(|source| PreparationError::TempDir(path, source))
 }
 
-fn try_writing(dir: &Path) -> io::Result<PathBuf> {
+fn try_writing(dir: &Path, root: &ReadRoot) -> io::Result<PathBuf> {
+    let trial = root.destination(&dir.join(format!("flotilla-trial-{}", RunId::random())));
     // Permissions do not tell: root has them all, even in /proc.
-    let trial = dir.join(format!("flotilla-trial-{}", RunId::random()));
-    let written = std::fs::File::create_new(&trial)?.write_all(b"x");
-    std::fs::remove_file(&trial).and(written)?;
-    dir.real_path()
+    trial.replace(b"x", Access::Usual)?;
+    trial.remove()?;
+    Ok(trial.path().parent().unwrap_or(dir).to_owned())
 }
 
 #[cfg(test)]

@@ -9,13 +9,13 @@ use std::sync::{Arc, Mutex};
 use flotilla_os::{PathExt, ReadRoot};
 
 use super::environment::library_path;
-use crate::request::Request;
+use crate::request::{BUILTIN, Request};
 
 /// The root of the tree. It dereferences to the [`ReadRoot`] through which the tree's files are read.
 #[derive(Clone, Debug)]
 pub struct TreeRoot {
     files: ReadRoot,
-    /// What the settings name, without links.
+    /// What the settings name, without links. In a confined root, that is only what they name outside it.
     pub named: Vec<PathBuf>,
     /// What the settings name, as absolute paths that may have links.
     pub as_named: Vec<PathBuf>,
@@ -31,7 +31,7 @@ impl TreeRoot {
     /// Opens the root of a request. `home` is the directory with this machine's key, which tests must not get.
     ///
     /// # Errors
-    /// The directory cannot be opened.
+    /// The directory cannot be opened, or it is confined and leads one of `--inputs` outside.
     pub fn new(request: &Request, home: Option<PathBuf>) -> io::Result<Self> {
         let subject = &request.subject;
         let path = subject.root.as_path();
@@ -48,7 +48,8 @@ impl TreeRoot {
         ] {
             given.extend_from_slice(list);
         }
-        given.extend(subject.shell.as_ref().map(PathBuf::from));
+        let program = subject.shell.as_ref().filter(|shell| *shell != BUILTIN);
+        given.extend(program.map(PathBuf::from));
         given.extend(
             subject
                 .builds
@@ -57,13 +58,28 @@ impl TreeRoot {
                 .flat_map(|dirs| split_at_commas(dirs)),
         );
 
-        let as_named: Vec<PathBuf> = given.iter().map(|name| path.join(name)).collect();
-        let named: Vec<PathBuf> = as_named.iter().flat_map(|name| name.real_path()).collect();
-        let files = if subject.is_confined() {
-            ReadRoot::confined(path, named.clone())?
-        } else {
-            path.into()
-        };
+        let mut as_named: Vec<PathBuf> = given.iter().map(|name| path.join(name)).collect();
+        let mut files = ReadRoot::from(path);
+        if subject.is_confined() {
+            // Whoever has typed a path inside the tree, the tree decides where it leads. So it grants nothing.
+            files = ReadRoot::confined(path, [])?;
+            as_named.retain(|name| !files.controls(name));
+        }
+        let mut named = Vec::new();
+        for name in &as_named {
+            // In `link/../../file`, the kernel would follow the tree's link first.
+            named.extend(files.directory_destination(name).path().real_path());
+        }
+        if subject.is_confined() {
+            files = ReadRoot::confined(path, named.clone())?;
+        }
+        // Otherwise the tests would only miss their files.
+        for input in &request.machines.inputs {
+            let checked = files.check_named(&path.join(input));
+            checked.map_err(|error| {
+                io::Error::other(format!("--inputs {}: {error}", input.display()))
+            })?;
+        }
         Ok(Self {
             files,
             named,

@@ -8,7 +8,7 @@ use flotilla_report::record::RunRef;
 use flotilla_report::{page_of, trace_of};
 use flotilla_run::outputs::open_in_browser;
 
-use super::records::{Records, default_output, write_file};
+use super::records::{Records, output, write_file};
 use crate::runner::commands::error::CommandError;
 
 options! {
@@ -52,12 +52,9 @@ pub fn report(place: &Records, args: &ReportArgs) -> Result<ExitCode, CommandErr
         .transpose()?;
     // A log from a file has no runs before it, and needs no tree.
     let store = reader.number().map(|_| place.store()).transpose()?;
-    let path = args
-        .html
-        .clone()
-        .unwrap_or_else(|| default_output(&reader, "html"));
+    let path = output(args.html.as_deref(), &reader, "html")?;
     let html = page_of(reader, against, store.as_ref())?;
-    let code = write_file(&path, |file| file.write(html.as_bytes()))?;
+    let code = write_file(place, &path, |file| file.write(html.as_bytes()))?;
     if args.open && code == ExitCode::Success {
         open_in_browser(&path, place.environment);
     }
@@ -68,5 +65,5 @@ pub fn report(place: &Records, args: &ReportArgs) -> Result<ExitCode, CommandErr
 pub fn trace(place: &Records, args: &TraceArgs) -> Result<ExitCode, CommandError> {
     let (reader, path) = place.open_with_output(&args.run, args.file.as_deref(), "trace.json")?;
     let trace = trace_of(reader)?;
-    write_file(&path, |file| file.write(trace.as_bytes()))
+    write_file(place, &path, |file| file.write(trace.as_bytes()))
 }

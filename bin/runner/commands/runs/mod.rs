@@ -215,7 +215,7 @@ fn export(place: &Records, args: &ExportArgs) -> Result<ExitCode, CommandError> 
     let store = place.store()?;
     let zip = record::export(store.file(number)?, reader.least_size())
         .map_err(|error| RecordError::Read(store.path(number), error))?;
-    write_file(&path, |file| file.write_private(&zip))
+    write_file(place, &path, |file| file.write_private(&zip))
 }
 
 fn import(place: &Records, args: ImportArgs) -> Result<ExitCode, CommandError> {

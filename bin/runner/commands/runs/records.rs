@@ -1,15 +1,18 @@
 //! Finds the recorded runs of a tree, and writes files about them.
 
 use std::cell::OnceCell;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::ExitCode;
+use flotilla_os::{PathExt, ReadRoot};
 use flotilla_report::record::{RecordError, RecordStore, RunReader, RunRef};
 use flotilla_report::{ReportError, ReportFile, ReportFiles, format};
 use flotilla_run::PlanError;
 use flotilla_run::outputs::{check_output_name, interrupted};
 use flotilla_run::plan::TreeSetup;
 use flotilla_run::request::Environment;
+use flotilla_run::tree::root::TreeRoot;
 
 use crate::runner::args::Args;
 use crate::runner::args::help::heading;
@@ -29,6 +32,12 @@ options! {
         /// Do not read runner.toml.
         [harmless] #[arg(long)]
         no_config: bool,
+        /// Do not read the tree's runner.toml, but only your own.
+        [harmless] #[arg(long)]
+        no_tree_config: bool,
+        /// Follow no links that leave the tree, and refuse the settings in its runner.toml that choose programs.
+        [harmless] #[arg(long, alias = "sandbox")]
+        untrusted_tree: bool,
         /// Apply [profile.NAME] in runner.toml.
         [program] #[arg(long, value_name = "NAME", conflicts_with = "no_config")]
         profile: Option<String>,
@@ -64,6 +73,8 @@ impl<'a> Records<'a> {
         let RecordPlace {
             root,
             no_config,
+            no_tree_config,
+            untrusted_tree,
             profile,
             test_root,
             outdir,
@@ -76,7 +87,8 @@ impl<'a> Records<'a> {
                 root,
                 no_config,
                 profile,
-                untrusted_tree: false,
+                no_tree_config,
+                untrusted_tree,
             },
             settings: Settings {
                 test_root,
@@ -122,6 +134,19 @@ impl<'a> Records<'a> {
         Ok(self.found.get_or_init(|| (store, has_tree)).0.clone())
     }
 
+    /// Returns the root of the tree, or else the current directory. Its links do not redirect the files that the user names.
+    ///
+    /// # Errors
+    /// The root cannot be opened.
+    pub fn root(&self) -> io::Result<TreeRoot> {
+        // A tree can make its settings invalid. The request of a refusal still has its root, and does not trust it.
+        let request = match resolve(&self.args, &Mode::Inquiry, self.environment, &|_| ()) {
+            Ok(request) => request,
+            Err(refusal) => *refusal.request,
+        };
+        TreeRoot::new(&request, None)
+    }
+
     /// Whether the store was looked for, and there is no tree, so that only imported runs are found.
     pub fn lacks_tree(&self) -> bool {
         matches!(self.found.get(), Some((_, false)))
@@ -142,7 +167,7 @@ impl<'a> Records<'a> {
             return Ok((self.open(&RunRef::default())?, path.clone()));
         }
         let reader = self.open(run)?;
-        let path = file.map_or_else(|| default_output(&reader, extension), Path::to_path_buf);
+        let path = output(file, &reader, extension)?;
         Ok((reader, path))
     }
 
@@ -152,7 +177,11 @@ impl<'a> Records<'a> {
     /// There is no such run, or it cannot be read.
     pub fn open(&self, run: &RunRef) -> Result<RunReader, CommandError> {
         let reader = match run {
-            RunRef::File(path) => RunReader::open(path)?,
+            RunRef::File(path) => {
+                let checked = self.root()?.check_named(path);
+                checked.map_err(|error| RecordError::Read(path.clone(), error))?;
+                RunReader::open(path)?
+            }
             recorded => match self.store()?.open(recorded) {
                 Err(RecordError::NoRuns(_)) if self.lacks_tree() => {
                     return Err(CommandError::NoTree);
@@ -170,18 +199,36 @@ impl<'a> Records<'a> {
     }
 }
 
-/// Returns the name of a file about a run, such as `run-12.html`.
-pub fn default_output(run: &RunReader, extension: &str) -> PathBuf {
-    format!("run{}.{extension}", format::clause("-", run.number(), "")).into()
+/// Returns the file that the user has `named`, or else one in the current directory, such as `run-12.html`.
+///
+/// # Errors
+/// The latter is a link. Whether or not this directory is a tree, the user has not named its target.
+pub fn output(
+    named: Option<&Path>,
+    run: &RunReader,
+    extension: &str,
+) -> Result<PathBuf, CommandError> {
+    if let Some(named) = named {
+        return Ok(named.to_owned());
+    }
+    let path = PathBuf::from(format!(
+        "run{}.{extension}",
+        format::clause("-", run.number(), "")
+    ));
+    let here = ReadRoot::from(Path::new(".").real_path()?);
+    let checked = here.destination(&path).check();
+    checked.map_err(|source| ReportError::new(&path, source))?;
+    Ok(path)
 }
 
 /// Writes a file as the reports of a run are written: whole or not at all. Returns the exit code.
 pub fn write_file(
+    records: &Records,
     path: &Path,
     write: impl FnOnce(&ReportFile) -> Result<(), ReportError>,
 ) -> Result<ExitCode, CommandError> {
     check_output_name(path)?;
-    let mut files = ReportFiles::default();
+    let mut files = ReportFiles::for_tree(&*records.root()?);
     let file = files.file(path)?;
     write(&file)?;
     file.announce();

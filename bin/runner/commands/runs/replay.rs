@@ -119,7 +119,13 @@ pub fn replay(place: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandErr
         ..Context::from_record(&reader)
     };
     let outputs = args.outputs(&context, place.environment);
-    let reporters = reporters(&outputs, &context, &reader, repeats)?;
+    let reporters = reporters(
+        &outputs,
+        &context,
+        &reader,
+        repeats,
+        ReportFiles::for_tree(&*place.root()?),
+    )?;
 
     let mut relay = reporters.relay();
     let mut last = None;
@@ -164,9 +170,10 @@ fn reporters<'a>(
     context: &'a Context,
     reader: &RunReader,
     repeats: Repeats,
+    files: ReportFiles,
 ) -> Result<Reporters<'a>, CommandError> {
     let cases: Arc<dyn Cases> = reader.cases();
-    let mut reporters = Reporters::new(outputs, context, cases, ReportFiles::default());
+    let mut reporters = Reporters::new(outputs, context, cases, files);
     reporters.add_progress(repeats);
     let recorded = reader.cases();
     let labels = Box::new(move |test| recorded.labels(test));

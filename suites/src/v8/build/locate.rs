@@ -95,13 +95,10 @@ pub fn in_directory(root: &ReadRoot, dir: PathBuf) -> Result<Option<LocatedBuild
 }
 
 /// Returns the builds in directories of their own, relative to the root, sorted.
-pub fn builds(root: &Path) -> Vec<String> {
+pub fn builds(root: &ReadRoot) -> Vec<String> {
     let mut found: Vec<String> = Vec::new();
     for place in BUILDS {
-        let entries = std::fs::read_dir(root.join(place))
-            .into_iter()
-            .flatten()
-            .flatten();
+        let entries = root.list(place).into_iter().flatten().flatten();
         let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
         found.extend(
             names
@@ -125,8 +122,8 @@ fn fits(dir: &str, options: &Options) -> bool {
 
 /// Returns the builds of a classic tree, which only their directory's name describes: directories in `outdir` called
 /// `ARCH.MODE`, sorted.
-pub fn classic(outdir: &Path) -> Vec<String> {
-    let entries = std::fs::read_dir(outdir).into_iter().flatten().flatten();
+pub fn classic(root: &ReadRoot, outdir: &Path) -> Vec<String> {
+    let entries = root.list(outdir).into_iter().flatten().flatten();
     let mut found: Vec<String> = entries
         .filter(|entry| entry.path().is_dir())
         .filter_map(|entry| entry.file_name().into_string().ok())

@@ -184,7 +184,7 @@ impl V8Build {
         keys: &Keys,
     ) -> Result<Option<Self>, OpenError> {
         let mode = options.mode.as_deref().map(classic_mode).transpose()?;
-        let found = locate::classic(outdir);
+        let found = locate::classic(&options.root, outdir);
         if found.is_empty() {
             return Ok(None);
         }

@@ -1,0 +1,63 @@
+//! The ways in which a tree could choose the root, a suite or a program before it is opened as a confined root.
+
+use std::path::Path;
+
+use flotilla_os::{PathExt, ReadRoot, checkout_of};
+use flotilla_run::Request;
+
+use super::error::DistrustError;
+use super::groups::Given;
+
+/// Checks a request whose tree is not trusted.
+pub fn check(given: &Given<'_>, request: &Request) -> Result<(), DistrustError> {
+    let root = ReadRoot::confined(&request.subject.root, [])?;
+    let path = given.environment.variable("PATH");
+    for dir in path.into_iter().flat_map(std::env::split_paths) {
+        // Programs are started in the tree, so a relative entry leads there, and so does an empty one.
+        if dir.is_relative() || root.controls(&dir) {
+            return Err(DistrustError::Path(dir));
+        }
+    }
+    if let Some(named) = &given.args.tree.root {
+        check_named_root(named)?;
+    }
+    // TESTS that lead into a checkout of test262 make that a suite, or the root.
+    let located = given.located;
+    if located.test262.is_some() || (located.is_named && given.args.tree.root.is_none()) {
+        let here = if located.is_named {
+            ReadRoot::confined(".".as_ref(), [])?
+        } else {
+            root
+        };
+        for word in &given.args.tests {
+            let existing = Path::new(word).ancestors().find(|path| path.exists());
+            if let Some(named) = existing.filter(|path| here.check_named(path).is_err()) {
+                return Err(link_error(named));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Checks that no link of a repository takes `--root` out of that repository. Tests can write to the root.
+fn check_named_root(named: &Path) -> Result<(), DistrustError> {
+    for link in std::path::absolute(named)?
+        .ancestors()
+        .filter(|part| part.is_symlink())
+    {
+        let dir = link.parent().unwrap_or(link).real_path()?;
+        if let Some(top) = checkout_of(&dir)
+            && !link.real_path()?.starts_with(top)
+        {
+            return Err(link_error(link));
+        }
+    }
+    Ok(())
+}
+
+fn link_error(named: &Path) -> DistrustError {
+    DistrustError::Link {
+        named: named.to_owned(),
+        target: named.real_path().unwrap_or_default(),
+    }
+}

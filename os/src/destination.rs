@@ -1,0 +1,306 @@
+//! Where a file is written that a tree could redirect.
+//!
+//! A path is resolved once, by [`ReadRoot::destination`]. Every later access walks down what is left of it from handle to
+//! handle, and follows no link. So whatever a test puts on the way, before or after, leads to an error and not elsewhere.
+
+use std::ffi::OsStr;
+use std::fs::{File, Permissions};
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+
+use flotilla_messages::untrusted::{LONG, untrusted_text};
+
+use crate::stdio::names_stream;
+use crate::write_root::{Access, WriteRoot};
+use crate::{PathExt, ReadRoot, files};
+
+/// The number of links that the kernel follows in one path.
+const MAX_LINKS: u32 = 40;
+
+/// A link of the tree is on the way to a file that is to be written. Errors of the system's type carry it.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "{} is a link in the tree, and nothing is written through it; remove it, or name its target",
+    untrusted_text(.0.as_os_str().as_encoded_bytes(), LONG)
+)]
+pub struct TreeLinkError(PathBuf);
+
+/// The place of a file or a directory that is to be written.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Destination {
+    /// An absolute path. It has only those links that must not be followed.
+    path: PathBuf,
+    is_exposed: bool,
+}
+
+impl ReadRoot {
+    /// Resolves a path that is to be written, and that is absolute or relative to the current directory.
+    ///
+    /// Links outside this root are the user's, and are followed. A confined root follows none of its own, nor of a
+    /// repository around it. Another one follows those to directories, since people keep builds on other disks.
+    pub fn destination(&self, path: &Path) -> Destination {
+        let is_confined = self.is_confined();
+        let path = resolve(path, |dir, is_last| {
+            let is_trees = self.has(dir) || self.is_in_checkout(dir);
+            !is_trees || (!is_confined && !is_last)
+        });
+        let has_link = || path.ancestors().any(Path::is_symlink);
+        Destination {
+            is_exposed: is_confined && (self.has(&path) || has_link()),
+            path,
+        }
+    }
+
+    /// As [`Self::destination`], for a directory.
+    pub fn directory_destination(&self, path: &Path) -> Destination {
+        let mut destination = self.destination(&path.join("file"));
+        destination.path.pop();
+        destination
+    }
+
+    /// Whether the tree of a confined root decides where a path leads, because the path is spelt inside it.
+    pub fn controls(&self, path: &Path) -> bool {
+        self.destination(path).is_exposed
+    }
+
+    /// Checks a file that the user has named, for a command that runs no code of the tree.
+    ///
+    /// # Errors
+    /// The tree [controls](Self::controls) its path, and leads it outside.
+    pub fn check_named(&self, path: &Path) -> io::Result<()> {
+        let (files, path) = self.for_named(path);
+        match files.check(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            checked => checked,
+        }
+    }
+
+    /// Returns the root through which to read a file that the user has named, and the files that this one names. It comes
+    /// with the path to use, which has no part in the tree unless the tree controls it.
+    pub fn for_named(&self, path: &Path) -> (Self, PathBuf) {
+        let destination = self.destination(path);
+        if destination.is_exposed {
+            (self.clone(), destination.path)
+        } else if self.is_confined() && !names_stream(path) {
+            (Self::default(), destination.path)
+        } else {
+            (Self::default(), path.to_owned())
+        }
+    }
+}
+
+/// Returns the absolute form of a path, whether a file is there or not. A link is followed if `follows` says so, given its
+/// directory and whether it ends the path. Otherwise nothing is looked up for that component.
+fn resolve(path: &Path, follows: impl Fn(&Path, bool) -> bool) -> PathBuf {
+    let reversed = |path: &Path| Vec::from_iter(path.iter().rev().map(OsStr::to_owned));
+    let mut rest = reversed(&std::path::absolute(path).unwrap_or_else(|_| path.to_owned()));
+    let mut reached = PathBuf::new();
+    let mut links = 0;
+    while let Some(name) = rest.pop() {
+        // Behind a link that was not followed, `..` stays, so that the link stays in the way.
+        if name == ".." && !reached.ancestors().any(Path::is_symlink) {
+            reached.pop();
+            continue;
+        }
+        let next = reached.join(&name);
+        if links == MAX_LINKS || !follows(&reached, rest.is_empty()) {
+            reached = next;
+        } else if let Ok(target) = next.read_link() {
+            links += 1;
+            rest.extend(reversed(&target));
+        } else {
+            // Windows and macOS have several spellings of one name.
+            reached = next.real_path().unwrap_or(next);
+        }
+    }
+    reached.components().collect()
+}
+
+impl Destination {
+    /// Returns the absolute path.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Whether it lies in a confined root, or behind one of its links. The tree may then swap it at any time, so it must not be opened by its path.
+    pub fn is_exposed(&self) -> bool {
+        self.is_exposed
+    }
+
+    /// Says early, and in clear words, that a link is in the way. Nothing is written through it without this check either.
+    ///
+    /// # Errors
+    /// The first such link, with advice.
+    pub fn check(&self) -> io::Result<()> {
+        match self
+            .path
+            .ancestors()
+            .filter(|part| part.is_symlink())
+            .last()
+        {
+            Some(link) => Err(io::Error::other(TreeLinkError(link.to_owned()))),
+            None => Ok(()),
+        }
+    }
+
+    /// Opens the destination as a directory, which is created with those above it if it is missing.
+    ///
+    /// # Errors
+    /// An error of the system, also if a link is in the way.
+    pub fn create_directory(&self) -> io::Result<WriteRoot> {
+        WriteRoot::open_without_links(&self.path, true)
+    }
+
+    /// Opens the directory of the file, and returns it with the file's name.
+    ///
+    /// # Errors
+    /// An error of the system, also if a link is in the way.
+    pub fn parent(&self) -> io::Result<(WriteRoot, &Path)> {
+        let (dir, name) = self
+            .path
+            .parent()
+            .zip(self.path.file_name())
+            .ok_or(ErrorKind::IsADirectory)?;
+        Ok((WriteRoot::open_without_links(dir, false)?, name.as_ref()))
+    }
+
+    /// Writes the file under another name and renames it, so that nobody sees half of it.
+    ///
+    /// # Errors
+    /// As for [`Self::parent`].
+    pub fn replace(&self, bytes: &[u8], access: Access) -> io::Result<()> {
+        let (dir, name) = self.parent()?;
+        let mut draft = dir.draft_with(name, access)?;
+        io::Write::write_all(&mut draft.file, bytes)?;
+        draft.replace()
+    }
+
+    /// Opens or creates the file for writing: after what it has if `append` is set, and otherwise emptied.
+    ///
+    /// # Errors
+    /// As for [`Self::parent`], or it is no regular file.
+    pub fn open_log(&self, append: bool, access: &Access) -> io::Result<File> {
+        let (dir, name) = self.parent()?;
+        let mut options = cap_std::fs::OpenOptions::new();
+        options
+            .write(true)
+            .create(true)
+            .append(append)
+            .truncate(!append);
+        if matches!(access, Access::Private) {
+            files::set_mode(&mut options, files::PRIVATE_MODE);
+        }
+        dir.open_regular(name, options)
+    }
+
+    /// Returns the bytes and the permissions of the file; `None` if there is none.
+    ///
+    /// # Errors
+    /// As for [`Self::open_log`].
+    pub fn read(&self) -> io::Result<Option<(Vec<u8>, Permissions)>> {
+        let (dir, name) = self.parent()?;
+        let mut options = cap_std::fs::OpenOptions::new();
+        options.read(true);
+        let file = match dir.open_regular(name, options) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            opened => opened?,
+        };
+        let permissions = file.metadata()?.permissions();
+        Ok(Some((ReadRoot::default().read_opened(file)?, permissions)))
+    }
+
+    /// Removes the file.
+    ///
+    /// # Errors
+    /// As for [`Self::parent`].
+    pub fn remove(&self) -> io::Result<()> {
+        let (dir, name) = self.parent()?;
+        dir.remove(name)
+    }
+}
+
+#[cfg(unix)]
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+
+    /// Returns a directory with `tree/sub`, and with the file `outside/file`.
+    fn places() -> (tempfile::TempDir, PathBuf) {
+        let dir = tempfile::tempdir().unwrap();
+        let top = dir.path().real_path().unwrap();
+        fs::create_dir_all(top.join("tree/sub")).unwrap();
+        fs::create_dir(top.join("outside")).unwrap();
+        fs::write(top.join("outside/file"), "mine").unwrap();
+        (dir, top)
+    }
+
+    /// Tries every kind of access without the check, and asserts that none has reached the outside.
+    fn assert_harmless(destination: &Destination, top: &Path) {
+        assert!(!matches!(destination.read(), Ok(Some(_))));
+        assert!(destination.open_log(true, &Access::Usual).is_err());
+        assert!(destination.create_directory().is_err());
+        let _ = destination.replace(b"theirs", Access::Usual);
+        let _ = destination.remove();
+        assert_eq!(fs::read(top.join("outside/file")).unwrap(), b"mine");
+        assert_eq!(fs::read_dir(top.join("outside")).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn no_link_of_a_confined_root_is_followed_whenever_it_is_made() {
+        for (link, target) in [("tree/sub", "outside"), ("tree/sub/file", "outside/file")] {
+            for spelling in [
+                "tree/sub/file",
+                "own/sub/file",
+                "outside/../tree/./sub/file",
+            ] {
+                for is_planted_first in [true, false] {
+                    let (_dir, top) = places();
+                    symlink("tree", top.join("own")).unwrap();
+                    let root = ReadRoot::confined(&top.join("tree"), []).unwrap();
+                    let early = root.destination(&top.join(spelling));
+                    let _ = fs::remove_dir(top.join(link));
+                    symlink(top.join(target), top.join(link)).unwrap();
+                    let late = root.destination(&top.join(spelling));
+                    let destination = if is_planted_first { late } else { early };
+                    assert!(destination.is_exposed() && destination.check().is_err());
+                    assert_harmless(&destination, &top);
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn an_ordinary_root_follows_its_links_to_directories_but_not_to_files() {
+        let (_dir, top) = places();
+        symlink("../outside", top.join("tree/out")).unwrap();
+        symlink("../outside/file", top.join("tree/report")).unwrap();
+        let root = ReadRoot::from(top.join("tree"));
+        let through_directory = root.destination(&top.join("tree/out/file"));
+        assert_eq!(through_directory.path(), top.join("outside/file"));
+        assert_harmless(&root.destination(&top.join("tree/report")), &top);
+    }
+
+    #[test]
+    fn the_links_of_a_repository_around_a_confined_root_are_the_trees() {
+        let (_dir, top) = places();
+        fs::create_dir(top.join("tree/.git")).unwrap();
+        symlink("../outside", top.join("tree/link")).unwrap();
+        let root = ReadRoot::confined(&top.join("tree/sub"), []).unwrap();
+        for spelling in ["tree/sub/../link/file", "tree/link/../outside/file"] {
+            assert!(root.open_named(&top.join(spelling)).is_err());
+            assert_harmless(&root.destination(&top.join(spelling)), &top);
+        }
+    }
+
+    #[test]
+    fn a_path_that_leaves_a_confined_root_without_its_links_is_the_users() {
+        let (_dir, top) = places();
+        let root = ReadRoot::confined(&top.join("tree"), []).unwrap();
+        let destination = root.destination(&top.join("tree/sub/../../outside/file"));
+        assert!(!destination.is_exposed());
+        assert_eq!(destination.read().unwrap().unwrap().0, b"mine");
+    }
+}

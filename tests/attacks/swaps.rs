@@ -1,0 +1,383 @@
+//! Trees that swap one of their paths for a link during a run in the sandbox, and then meet every subcommand.
+//! `FLOTILLA_SWAP_TREES` is their number, and `FLOTILLA_SWAP_SEED` the seed of the first one.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use crate::links::{self, OPTIONAL, contents, imitate};
+use crate::trees::{CANARY, User, below, scripts};
+use support::{Fixture, Ran, runner_path};
+
+/// Everything that a run can be told to write or to read in the tree.
+const OPTIONS: &str = "--no-variants -j1 --order=listed --update --junit=reports/junit.xml --logfile=r.tap \
+    --events=reports/r.ndjson --json-report=reports/r.json --html=r.html --expectations=reports/known.txt \
+    --write-expectations=reports/known.txt --keep-compiled=kept --temp-dir=tmp";
+/// The paths that these options and the subcommands name, or write by default.
+const NAMED: [&str; 12] = [
+    "reports",
+    "reports/r.ndjson",
+    "reports/r.json",
+    "r.tap",
+    "r.html",
+    "tmp",
+    "run-1.html",
+    "run-1.zip",
+    "run-1.trace.json",
+    "man1",
+    "host.toml",
+    "known-failures.txt",
+];
+
+/// Returns the command line that tries a subcommand. Panics for a new one, so that it cannot be forgotten.
+fn words_for(subcommand: &str) -> String {
+    let more = match subcommand {
+        "run" | "" => OPTIONS,
+        "runs replay" => {
+            "--junit=reports/junit.xml --logfile=r.tap --write-expectations=reports/known.txt"
+        }
+        "runs report" | "runs export" | "runs trace" => "1",
+        "runs import" | "runs merge" => "reports/r.ndjson",
+        "runs diff" => "reports/r.ndjson last",
+        "diff" => "reports/r.json reports/r.json",
+        "why" => "swap/a",
+        "host init" => "/bin/sh -o reports/host.toml",
+        "host check" => "/bin/sh --host host.toml",
+        "host show" => "node",
+        "completions" => "bash",
+        "shell" => "-e 1",
+        "bisect" => "--good HEAD",
+        "list" | "peers" | "verify" | "history" | "init" | "man" | "help" | "worker" | "host"
+        | "host list" | "runs" | "runs list" => "",
+        _ => panic!("say how to try `runner {subcommand}` on a hostile tree"),
+    };
+    format!("{subcommand} {more}")
+}
+
+/// Returns the subcommands that the parser has, by the names of their manual pages.
+fn subcommands() -> Vec<String> {
+    let dir = tempfile::tempdir().unwrap();
+    Command::new(runner_path())
+        .arg("man")
+        .arg(dir.path())
+        .output()
+        .unwrap();
+    let name = |page: &Path| {
+        page.file_stem()
+            .unwrap()
+            .to_str()
+            .unwrap()
+            .replace('-', " ")
+    };
+    let pages = below(dir.path());
+    assert!(pages.len() > 20, "{pages:?}");
+    pages
+        .iter()
+        .map(|page| name(page)["runner".len()..].trim().to_owned())
+        .collect()
+}
+
+/// Runs `runner` as a user whose own settings turn the sandbox on.
+fn run(user: &User, tree: &Fixture, words: &str) -> Ran {
+    user.file(".config/flotilla/runner.toml", "sandbox = true", 0o600);
+    let mut command = Command::new(runner_path());
+    command
+        .args(words.split_whitespace())
+        .current_dir(tree.root())
+        .stdin(Stdio::null());
+    command
+        .env_clear()
+        .env("PATH", std::env::var_os("PATH").unwrap());
+    command
+        .env("HOME", user.path(""))
+        .env("FLOTILLA_HOME", user.path("peerd"));
+    Ran(command.output().unwrap())
+}
+
+/// Adds the suite `swap`, which runs a script when its tests are listed, as their setup, or as its test, for 0, 1 or 2.
+fn add_attack(tree: &Fixture, moment: u64, script: &str) {
+    let mut scripts = [""; 3];
+    scripts[moment as usize] = script;
+    let [listing, setup, test] = scripts;
+    let toml = "kind = 'list'\nlist = '/bin/sh {dir}/list.sh'\ncommand = '/bin/sh {dir}/test.sh {name}'\n\
+        [[expect]]\ntests = 'a'\nsetup = ['/bin/sh', '{dir}/setup.sh']\n";
+    tree.file("test/swap/suite.toml", toml);
+    tree.file("test/swap/list.sh", format!("{listing}\necho a"));
+    tree.file("test/swap/setup.sh", format!("{setup}\ntrue"));
+    tree.file(
+        "test/swap/test.sh",
+        format!("{test}\necho x >$TMPDIR/left; exit 1"),
+    );
+}
+
+/// Returns a project whose suite is a checkout of test262.
+fn project_with_test262() -> Fixture {
+    let tree = Fixture::empty();
+    support::copy(&links::test262().root(), &tree.path("t262"));
+    tree.file("runner.toml", "test262 = 't262'");
+    tree
+}
+
+/// Tries one tree. Returns whether its own code has made the link.
+fn check_tree(seed: u64, subcommands: &[String]) -> bool {
+    let mut dice = fastrand::Rng::with_seed(seed);
+    let user = User::new();
+    let tree = [links::v8, project_with_test262, links::node, links::custom][(seed % 4) as usize]();
+    tree.file("reports/known.txt", "");
+    let mut paths = below(&tree.root());
+    paths.extend(
+        OPTIONAL
+            .iter()
+            .chain(&NAMED)
+            .map(|path| tree.root().join(path)),
+    );
+    let path = paths[dice.usize(..paths.len())].clone();
+    let target = user.path("outside/target");
+    imitate(&path, &target);
+    let script = format!(
+        "[ -L '{path}' ] || {{ mkdir -p \"$(dirname '{path}')\"; mv '{path}' '{path}.gone'; ln -s '{target}' '{path}'; }} 2>&-",
+        path = path.display(),
+        target = target.display(),
+    );
+    add_attack(&tree, seed / 4 % 3, &script);
+
+    let before = contents(&user.path("outside"));
+    let check = |words: &str, ran: Ran| {
+        let all = ran.all();
+        let place = format!("seed {seed}, {}, runner {words}", path.display());
+        assert!(
+            !all.contains(CANARY) && !all.contains("panicked"),
+            "{place}: {all}"
+        );
+        assert!(
+            contents(&user.path("outside")) == before,
+            "{place}: changed"
+        );
+    };
+    // Suites that are named run whatever the tree's default suites are, and `swap` comes first.
+    let first = format!("{OPTIONS} swap *");
+    check(&first, run(&user, &tree, &first));
+    let is_swapped = path.is_symlink();
+    for subcommand in subcommands {
+        let words = words_for(subcommand);
+        check(&words, run(&user, &tree, &words));
+    }
+    check("on a worker", user.run_on_worker(&tree, &["--sandbox"]));
+    assert!(!user.has_sent_canary(), "seed {seed}, {path:?}: sent");
+    let written = [below(&tree.root()), below(&user.path(".cache"))].concat();
+    for file in written
+        .iter()
+        .filter(|file| !file.is_symlink() && file.is_file())
+    {
+        let text = String::from_utf8_lossy(&fs::read(file).unwrap()).into_owned();
+        assert!(
+            !text.contains(CANARY),
+            "seed {seed}, {path:?}: copied to {file:?}"
+        );
+    }
+    is_swapped
+}
+
+#[test]
+#[ignore = "needs confinement"]
+fn no_swap_and_no_subcommand_reaches_a_canary() {
+    let number =
+        |name, default| std::env::var(name).map_or(default, |text: String| text.parse().unwrap());
+    let count = number("FLOTILLA_SWAP_TREES", 12);
+    let first = number("FLOTILLA_SWAP_SEED", 0);
+    let subcommands = subcommands();
+    let swapped = (first..first + count)
+        .filter(|seed| check_tree(*seed, &subcommands))
+        .count();
+    println!(
+        "{count} trees, {swapped} swapped in their first run, {} subcommands",
+        subcommands.len()
+    );
+    assert!(
+        swapped as u64 * 2 > count,
+        "only {swapped} trees have attacked"
+    );
+}
+
+#[test]
+#[ignore = "needs confinement"]
+fn a_swapped_place_for_output_is_not_written_through() {
+    for name in ["tmp", "kept", "reports", "r.tap", "reports/known.txt"] {
+        let user = User::new();
+        let tree = project_with_test262();
+        tree.file("reports/known.txt", "");
+        let target = user.path("outside/target");
+        imitate(&tree.path(name), &target);
+        add_attack(
+            &tree,
+            0,
+            &format!("rm -rf {name}; ln -s {} {name}", target.display()),
+        );
+        let before = contents(&user.path("outside"));
+        let ran = run(&user, &tree, OPTIONS);
+        support::says(&ran, 5, &["link"]);
+        assert!(contents(&user.path("outside")) == before, "{name}");
+    }
+}
+
+#[test]
+#[ignore = "needs confinement"]
+fn a_path_inside_the_tree_grants_nothing_whoever_has_typed_it() {
+    for (option, link, target) in [
+        ("--shell", "builtin", ".ssh"),
+        ("--shell", "sh", ".ssh"),
+        ("--shell", "test/myjs", ".ssh"),
+        ("--outdir", "out", ".ssh"),
+        ("--inputs", "data", ".ssh"),
+        ("--expectations", "known.txt", ".ssh/key"),
+        ("--test-list", "tests.txt", ".ssh/key"),
+    ] {
+        let user = User::new();
+        let tree = scripts(
+            "",
+            &format!("cat {}; exit 1", user.path(".ssh/key").display()),
+        );
+        symlink(user.path(target), tree.path(link)).unwrap();
+        let ran = run(&user, &tree, &format!("{option} {link}"));
+        assert!(
+            !ran.all().contains(CANARY),
+            "{option} {link}: {}",
+            ran.all()
+        );
+    }
+}
+
+#[test]
+#[ignore = "needs confinement"]
+fn a_host_file_of_the_tree_names_no_prelude_outside() {
+    let user = User::new();
+    let tree = project_with_test262();
+    let key = user.path(".ssh/key");
+    tree.file(
+        "host.toml",
+        format!("extends = 'builtin'\nprelude = {key:?}"),
+    );
+    let ran = run(&user, &tree, "--host host.toml --keep-compiled=kept");
+    support::says(&ran, 2, &["it leaves the tree"]);
+}
+
+#[test]
+#[ignore = "needs confinement"]
+fn the_advice_for_a_refused_setting_keeps_the_sandbox() {
+    let user = User::new();
+    let tree = scripts("", &format!("! cat {}", user.path(".ssh/key").display()));
+    tree.file("runner.toml", "shell = './own'");
+    support::says(
+        &run(&user, &tree, ""),
+        2,
+        &["--no-tree-config ignores the file"],
+    );
+    support::says(&run(&user, &tree, "--no-tree-config"), 0, &["1 passed"]);
+}
+
+#[test]
+fn a_file_that_runner_names_is_not_written_through_a_link() {
+    let user = User::new();
+    let tree = scripts("", "exit 1");
+    user.run(&tree, &[]);
+    for (words, name) in [
+        (&["runs", "report"][..], "run-1.html"),
+        (&["runs", "export"], "run-1.zip"),
+        (&["runs", "trace"], "run-1.trace.json"),
+        (&["runs", "replay", "--logfile=r.tap"], "r.tap"),
+        (&["--junit=r.xml"], "r.xml"),
+    ] {
+        symlink(user.path(".ssh/key"), tree.path(name)).unwrap();
+        let ran = user.run(&tree, words);
+        assert!(ran.all().contains("is a link in the tree"), "{}", ran.all());
+        assert_eq!(fs::read_to_string(user.path(".ssh/key")).unwrap(), CANARY);
+    }
+}
+
+#[test]
+fn no_name_of_the_tree_is_completed_as_code() {
+    let tree = scripts("", "");
+    tree.file("test/s/a$(touch x).sh", "");
+    tree.file("report;id", "");
+    tree.file("report.xml", "");
+    for shell in ["bash", "zsh", "fish"] {
+        for (words, offered) in [
+            (["--sandbox", "s/a"], "s/a"),
+            (["--junit", "rep"], "report.xml"),
+        ] {
+            let mut command = tree.in_environment(runner_path());
+            command
+                .current_dir(tree.root())
+                .args(["--", "runner"])
+                .args(words);
+            command
+                .env("FLOTILLA_COMPLETE", shell)
+                .env("_CLAP_COMPLETE_INDEX", "2");
+            assert_eq!(
+                Ran(command.output().unwrap()).stdout().trim(),
+                offered,
+                "{shell}"
+            );
+        }
+    }
+}
+
+#[test]
+fn no_name_of_the_tree_is_markup_in_the_scores() {
+    let user = User::new();
+    let tree = links::test262();
+    tree.file(
+        "test/language/<img src=x>|\x1b/a.js",
+        "/*---\nfeatures: ['<script>']\n---*/",
+    );
+    user.run(&tree, &["--conformance=scores.md"]);
+    let text = fs::read_to_string(tree.path("scores.md")).unwrap();
+    assert!(
+        text.contains(r"\<img src=x\>\|") && text.contains(r"\<script\>"),
+        "{text}"
+    );
+    assert!(!text.contains('\x1b'), "{text}");
+}
+
+#[test]
+fn a_tree_that_is_in_the_path_or_that_links_a_checkout_is_refused() {
+    let user = User::new();
+    let tree = scripts("", "");
+    let mut command = user.command(&tree, &["--untrusted-tree", "--list"]);
+    command.env("PATH", "/usr/bin:node_modules/.bin");
+    support::says(
+        &Ran(command.output().unwrap()),
+        2,
+        &["PATH has 'node_modules/.bin'"],
+    );
+
+    support::copy(&links::test262().root(), &user.path("private"));
+    symlink(user.path("private"), tree.path("s")).unwrap();
+    let ran = user.run(&tree, &["--untrusted-tree", "--list", "s/a"]);
+    support::says(&ran, 2, &["s leads through a link of the tree"]);
+
+    tree.file(".git/HEAD", "");
+    let ran = run(&user, &tree, "--list --root=s");
+    support::says(&ran, 2, &["s leads through a link of the tree"]);
+}
+
+#[test]
+#[ignore = "needs confinement"]
+fn what_a_test_leaves_for_git_shows_it_no_other_file() {
+    let user = User::new();
+    user.file("other/.git/HEAD", "ref: refs/heads/main", 0o600);
+    for (file, text) in [
+        (
+            ".git",
+            format!("gitdir: {}", user.path("other/.git").display()),
+        ),
+        (".git/HEAD", "ref: refs/heads/main".into()),
+    ] {
+        let tree = scripts("", "");
+        tree.file(file, text);
+        let _ = symlink(user.path(".ssh/key"), tree.path(".git/commondir"));
+        let all = run(&user, &tree, "--changes=HEAD").all();
+        assert!(!all.contains(CANARY) && !all.contains("tests get"), "{all}");
+    }
+}
