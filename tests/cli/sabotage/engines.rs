@@ -205,6 +205,17 @@ fn the_options_of_the_user_and_of_the_suite_follow_halt_on_error() {
 }
 
 #[test]
+fn a_sanitizer_that_reports_to_a_file_aborts() {
+    let tree = suite(
+        "",
+        &[("a", "[ $ASAN_OPTIONS = abort_on_error=1:log_path=x ]")],
+    );
+    let mut command = tree.command(&[]);
+    command.env("ASAN_OPTIONS", "log_path=x");
+    assert!(command.output().unwrap().status.success());
+}
+
+#[test]
 fn an_update_takes_no_output_of_a_crash() {
     let script = "echo new; echo '==1==ERROR: AddressSanitizer: SEGV' >&2; exit 1";
     let tree = suite(

@@ -54,6 +54,15 @@ pub fn for_tests(request: &Request, rules: EnvironmentRules) -> Vec<(OsString, O
         let options = halting_ubsan_options(request.environment.text(UBSAN_OPTIONS));
         env.retain(|(name, _)| name != UBSAN_OPTIONS);
         env.push((UBSAN_OPTIONS.into(), options.into()));
+        for (name, value) in &mut env {
+            // A report that goes to a file is not seen, so the way in which the process ends must show it.
+            let is_of_sanitizer = name.as_encoded_bytes().ends_with(b"SAN_OPTIONS");
+            if is_of_sanitizer && value.to_string_lossy().contains("log_path") {
+                let mut aborting = OsString::from("abort_on_error=1:");
+                aborting.push(&*value);
+                *value = aborting;
+            }
+        }
     }
     env
 }
