@@ -381,3 +381,33 @@ fn what_a_test_leaves_for_git_shows_it_no_other_file() {
         assert!(!all.contains(CANARY) && !all.contains("tests get"), "{all}");
     }
 }
+
+#[test]
+#[ignore = "needs confinement"]
+fn a_forged_repository_gets_no_directory_mounted_and_no_file_recorded() {
+    const TOKEN: &str = "cafecafecafecafecafecafecafecafecafe1234";
+    let user = User::new();
+    user.file("secret/token", TOKEN, 0o600);
+    let tree = scripts("", "");
+    // The project is a part of a checkout, whose other files the author of a pull request has written too.
+    support::copy(&tree.path("test"), &tree.path("project/test"));
+    tree.file("project/.git", "gitdir: ../evil");
+    tree.file("evil/gitdir", "../project/.git");
+    tree.file("evil/commondir", user.path("secret").display().to_string());
+    let all = run(&user, &tree, "--root=project --changes=HEAD").all();
+    assert!(!all.contains("tests get"), "{all}");
+
+    tree.file(".git/HEAD", "ref: refs/heads/token");
+    tree.file(".git/refs/other", "");
+    symlink(user.path("secret"), tree.path(".git/refs/heads")).unwrap();
+    support::says(
+        &run(&user, &tree, "--html=r.html --events=r.ndjson"),
+        0,
+        &[],
+    );
+    assert!(
+        !fs::read_to_string(tree.path("r.ndjson"))
+            .unwrap()
+            .contains(TOKEN)
+    );
+}

@@ -11,7 +11,7 @@ use std::time::Duration;
 use flotilla_execution::listing::ListProcesses;
 use flotilla_messages::{ListCommand, ListRunner};
 use flotilla_os::process::Launcher;
-use flotilla_os::{PathExt, ReadRoot};
+use flotilla_os::{PathExt, ReadRoot, checkout_of};
 
 use crate::helper_commands::reaper_command;
 use crate::linux::SandboxedCommands;
@@ -170,7 +170,13 @@ impl<'a> Git<'a> {
                 dir
             };
             let mut parts = repository_parts(start);
-            parts.retain(|path| !path.starts_with(self.root));
+            let has_key = |path: &Path| {
+                self.root
+                    .home
+                    .as_ref()
+                    .is_some_and(|home| home.starts_with(path))
+            };
+            parts.retain(|path| !path.starts_with(self.root) && !has_key(path));
             sandbox.let_read(parts);
             session.runner = Box::new(sandbox);
         }
@@ -212,28 +218,30 @@ impl<'a> Git<'a> {
 /// Returns the directories that git must read for the repository of `dir`: its top, and its data if that is elsewhere, as for
 /// a worktree or a submodule. git itself cannot be asked, since it would read whatever the tree tells it to.
 fn repository_parts(dir: &Path) -> Vec<PathBuf> {
-    let Some(top) = dir.ancestors().find(|top| is_repository(top)) else {
+    let Some(top) = checkout_of(dir) else {
         return Vec::new();
     };
-    let files = ReadRoot::default();
     let named_in = |file: &Path, prefix: &str| {
-        let text = files.text(file)?;
-        let named = text.strip_prefix(prefix)?.trim_end();
+        let text = ReadRoot::default().text(file)?;
+        let named = text
+            .lines()
+            .find_map(|line| line.trim_start().strip_prefix(prefix))?;
         file.with_file_name(named).real_path().ok()
     };
     let marker = top.join(".git");
     let mut parts = vec![top.to_owned()];
-    // A test may have written the file, so something outside the tree must agree with it.
-    if let Some(data) = named_in(&marker, "gitdir: ") {
-        let is_submodule = top
-            .ancestors()
-            .skip(1)
-            .any(|above| data.starts_with(above.join(".git/modules")));
-        if named_in(&data.join("gitdir"), "") == Some(marker) && !data.starts_with(top) {
-            parts.extend(named_in(&data.join("commondir"), ""));
-        } else if is_submodule {
-            parts.push(data);
-        }
+    // A test may have written the marker. So the directory that it names must point back, and names no further one.
+    let Some(data) = named_in(&marker, "gitdir: ") else {
+        return parts;
+    };
+    if let Some(worktrees) = data.parent().filter(|dir| dir.ends_with("worktrees"))
+        && named_in(&data.join("gitdir"), "") == Some(marker)
+    {
+        // People also keep their checkouts in a directory of that name.
+        let is_of_git = |dir: &&Path| dir.join("objects").is_dir() && dir.join("HEAD").is_file();
+        parts.extend(worktrees.parent().filter(is_of_git).map(Path::to_owned));
+    } else if named_in(&data.join("config"), "worktree = ").is_some_and(|tree| tree == top) {
+        parts.push(data);
     }
     parts
 }

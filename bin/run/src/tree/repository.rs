@@ -5,6 +5,8 @@
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
 
+use flotilla_os::PathExt;
+
 /// The most bytes that are read of a file. Branches come first among packed references.
 const MAX_BYTES: u64 = 1 << 20;
 
@@ -26,12 +28,15 @@ pub fn checked_out(root: &Path) -> Option<String> {
         Some(link) => top.join(link.strip_prefix("gitdir: ")?),
         None => top.join(".git"),
     };
+    let git = git.real_path().ok()?;
     let common = git.join(lines(&git.join("commondir")).next().unwrap_or_default());
+    let common = common.real_path().ok()?;
     let head = lines(&git.join("HEAD")).next()?;
     let commit = match head.strip_prefix("ref: ") {
         None => head,
         // A tree must not get any other file of this machine into a record.
         Some(name) if !name.starts_with("refs/heads/") || name.contains("..") => return None,
+        Some(name) if common.join(name).ancestors().any(Path::is_symlink) => return None,
         Some(name) => lines(&common.join(name)).next().or_else(|| {
             lines(&common.join("packed-refs"))
                 .find_map(|line| Some(line.strip_suffix(name)?.strip_suffix(' ')?.to_owned()))
