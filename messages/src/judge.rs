@@ -100,6 +100,16 @@ pub enum Judge {
 }
 
 impl Judge {
+    /// Returns which ends are crashes. Node's judge has a rule of its own instead.
+    pub fn crash_rule(&self) -> CrashRule {
+        match self {
+            Self::Checks(checks) => checks.crashes,
+            Self::Test262 { uncaught, .. } if uncaught.aborts => CrashRule::AbortFails,
+            Self::Test262 { .. } => CrashRule::Strict,
+            _ => CrashRule::V8,
+        }
+    }
+
     /// Whether the output can be judged only if all of it is kept: standard error follows standard output.
     pub fn needs_whole_output(&self) -> bool {
         matches!(
@@ -147,6 +157,10 @@ pub struct Checks {
     pub exit: ExitRule,
     /// Which ends are crashes.
     pub crashes: CrashRule,
+    /// Whether an outcome other than PASS is expected. An exit code that may be a wrapper's word for a signal is then
+    /// taken for a crash, since the known failure would hide one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_known_failure: bool,
     /// The comparison with the expected file, if there is one.
     pub compare: Option<Compare>,
     /// Patterns for standard output.
@@ -201,14 +215,25 @@ pub enum CrashRule {
 /// The variable with the options of UndefinedBehaviorSanitizer.
 pub const UBSAN_OPTIONS: &str = "UBSAN_OPTIONS";
 
-/// Returns the value of [`UBSAN_OPTIONS`] for tests whose rule is not [`CrashRule::V8`]. By default, that sanitizer lets
-/// a process go on and end well, and then its report would not count. The user's `own` options come last, and so win.
-pub fn halting_ubsan_options(own: Option<&str>) -> String {
-    const HALT: &str = "halt_on_error=1";
-    match own {
-        None | Some("") => HALT.to_owned(),
-        Some(own) => format!("{HALT}:{own}"),
+/// Returns the value that a variable needs so that no report of a sanitizer is missed, if that is not its `own` value.
+/// This is for tests whose rule is not [`CrashRule::V8`]. The own options come last, and so win.
+pub fn strict_sanitizer_options(name: &str, own: &str) -> Option<String> {
+    let mut options = Vec::new();
+    // By default, this sanitizer lets a process go on and end well, and then its report would not count.
+    if name == UBSAN_OPTIONS {
+        options.push("halt_on_error=1");
     }
+    // A report that goes to a file is not seen, so the way in which the process ends must show it.
+    if name.ends_with("SAN_OPTIONS") && own.contains("log_path") {
+        options.push("abort_on_error=1");
+    }
+    if options.is_empty() {
+        return None;
+    }
+    if !own.is_empty() {
+        options.push(own);
+    }
+    Some(options.join(":"))
 }
 
 /// One of a process's streams.

@@ -14,8 +14,8 @@ use flotilla_execution::executor::LeaseResult;
 use flotilla_execution::pool::panic_text;
 use flotilla_messages::confinement::denial;
 use flotilla_messages::{
-    CaseId, Cases, Comparison, Event, EventKind, InfraError, Moment, Outcome, Place, Reporter,
-    RunStatus, Times,
+    CaseId, Cases, Comparison, CrashRule, Event, EventKind, InfraError, Moment, Outcome, Place,
+    Reporter, RunStatus, Times,
 };
 use flotilla_runtime::DeathWatch;
 use tokio::sync::oneshot;
@@ -43,9 +43,29 @@ impl Attempt {
         self.ending.as_expected() == Some(true)
     }
 
+    fn has_outcome(&self, outcome: Outcome) -> bool {
+        matches!(&self.ending, LeaseResult::Judged(judged) if judged.run.judgement.outcome == outcome)
+    }
+
+    /// Returns true if the test passed, whether or not that was expected.
+    pub fn is_pass(&self) -> bool {
+        self.has_outcome(Outcome::Pass)
+    }
+
     /// Returns true if the test skipped itself.
     pub fn is_skipped(&self) -> bool {
-        matches!(&self.ending, LeaseResult::Judged(judged) if judged.run.judgement.outcome == Outcome::Skip)
+        self.has_outcome(Outcome::Skip)
+    }
+
+    /// Returns true if the test crashed, outside the trees of V8 and Node. No known failure excuses such a crash.
+    pub fn is_strict_crash(&self) -> bool {
+        let rule = self.ending.case().map(|case| case.judge.crash_rule());
+        self.has_outcome(Outcome::Crash) && rule != Some(CrashRule::V8)
+    }
+
+    /// Returns true if the result may be due to the machine: it denied something, or lacks what the test needs.
+    pub fn may_be_due_to_machine(&self) -> bool {
+        self.denial().is_some() || self.is_skipped()
     }
 
     /// Returns true if the test fails in the same way on the baseline, and is not excused yet.

@@ -567,6 +567,7 @@ mod tests {
             skip: skip.clone(),
             leaks_fail: false,
             google_test: None,
+            is_known_failure: false,
         };
         let mut output = Output::for_tests(stdout, Exit::Code(code));
         output.stderr = Captured::whole(stderr);

@@ -44,19 +44,9 @@ static ASSERTION: LazyLock<Regex> = LazyLock::new(|| {
     constant_regex(&forms.join("|"))
 });
 
-/// Returns the rule of a judge. Node's has a rule of its own.
-fn rule(judge: &Judge) -> CrashRule {
-    match judge {
-        Judge::Checks(checks) => checks.crashes,
-        Judge::Test262 { uncaught, .. } if uncaught.aborts => CrashRule::AbortFails,
-        Judge::Test262 { .. } => CrashRule::Strict,
-        _ => CrashRule::V8,
-    }
-}
-
 /// Returns the patterns that [`is_crash`] looks for in both streams.
 pub(super) fn searched(judge: &Judge) -> Vec<String> {
-    match rule(judge) {
+    match judge.crash_rule() {
         CrashRule::V8 => Vec::new(),
         _ => vec![pattern_of(&SANITIZER), pattern_of(&ASSERTION)],
     }
@@ -73,7 +63,7 @@ pub(super) fn is_crash(judge: &Judge, output: &Output, streams: [&Printed<'_>; 2
         Judge::Checks(checks) => checks.exit,
         _ => ExitRule::Any,
     };
-    let rule = rule(judge);
+    let rule = judge.crash_rule();
     if rule == CrashRule::V8 {
         return output.crashed();
     }
@@ -87,13 +77,26 @@ pub(super) fn is_crash(judge: &Judge, output: &Output, streams: [&Printed<'_>; 2
     }
     let is_excused = match (wanted, output.exit) {
         (ExitRule::Code(wanted), Exit::Code(code)) if wanted == code => true,
-        // A suite's program may exit with any number, and this one fails its test anyway.
-        (ExitRule::Code(_), Exit::Code(code)) if CHILD_SIGNALLED.contains(&code) && !is_abort => {
-            true
-        }
+        _ if is_doubtful_end(judge, output.exit) => !is_known_failure(judge),
         _ => is_abort && rule == CrashRule::AbortFails,
     };
     reports(&ASSERTION) || (is_violent(output.exit) && !is_excused)
+}
+
+/// Whether an exit code may be a wrapper's word for a signal as well as the program's own number. Such an end is FAIL
+/// as long as that makes the run fail, and CRASH in a test that is known to fail.
+pub fn is_doubtful_end(judge: &Judge, exit: Exit) -> bool {
+    let (Judge::Checks(checks), Exit::Code(code)) = (judge, exit) else {
+        return false;
+    };
+    checks.crashes != CrashRule::V8
+        && matches!(checks.exit, ExitRule::Code(wanted) if wanted != code)
+        && CHILD_SIGNALLED.contains(&code)
+        && !is_abort(exit)
+}
+
+fn is_known_failure(judge: &Judge) -> bool {
+    matches!(judge, Judge::Checks(checks) if checks.is_known_failure)
 }
 
 /// Node's runner takes every signal for a crash, except in a terminal.
@@ -110,7 +113,7 @@ pub fn is_abort(exit: Exit) -> bool {
 
 /// Whether a signal that has ended a test with this outcome is a fault. It is not if that is how the engine fails.
 pub fn is_unmeant_end(judge: &Judge, outcome: Outcome) -> bool {
-    outcome == Outcome::Crash || rule(judge) == CrashRule::V8
+    outcome == Outcome::Crash || judge.crash_rule() == CrashRule::V8
 }
 
 /// Whether a signal or an exception has ended a process, also if it is a script that has started the one which ended so.

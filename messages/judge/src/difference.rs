@@ -328,6 +328,7 @@ mod tests {
             skip: SkipRule::default(),
             leaks_fail: false,
             google_test: None,
+            is_known_failure: false,
         })
     }
 
@@ -410,6 +411,7 @@ mod tests {
             skip: SkipRule::default(),
             leaks_fail: false,
             google_test: None,
+            is_known_failure: false,
         };
         assert_eq!(diff(&Judge::Checks(alone), "a", "b"), None);
         assert_eq!(

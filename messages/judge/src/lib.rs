@@ -41,7 +41,7 @@ mod test262;
 mod text;
 
 pub use checks::{matches_anything, pattern_problem, with_google_test};
-pub use crash::{is_abort, is_unmeant_end};
+pub use crash::{is_abort, is_doubtful_end, is_unmeant_end};
 pub use difference::difference;
 pub use identity::{identify, identify_run};
 pub use judging::{Judging, LongStream, judge, remove_reports};

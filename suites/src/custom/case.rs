@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use flotilla_messages::judge::{UBSAN_OPTIONS, halting_ubsan_options};
-use flotilla_messages::{Arg, Checks, CrashRule, ExitRule, Expectation, Judge, Program, TestCase};
+use flotilla_messages::judge::strict_sanitizer_options;
+use flotilla_messages::{
+    Arg, Checks, CrashRule, ExitRule, Expectation, Judge, Outcome, Program, TestCase,
+};
 
 use super::config::CustomKind;
 use super::find::{CustomTest, RUN_DISABLED, is_disabled};
@@ -228,8 +230,10 @@ impl PreparedTest for CustomPrepared {
         let mut skip = judge.skip.clone();
         // A test that must end with this exit code has done so.
         skip.exit_code = skip.exit_code.filter(|code| exit != ExitRule::Code(*code));
+        let expectation = self.expectation(&context);
         let mut checks = Checks {
             exit,
+            is_known_failure: expectation.outcomes != [Outcome::Pass],
             crashes: judge.crashes.unwrap_or(context.run.rules.crashes),
             compare: judge.expected.as_ref().map(|(_, compare)| *compare),
             stdout: judge.stdout.clone(),
@@ -243,12 +247,13 @@ impl PreparedTest for CustomPrepared {
             checks = flotilla_judge::with_google_test(checks, &context.name.name);
         }
         let mut env = self.env.clone();
-        if checks.crashes != CrashRule::V8
-            && let Some(options) = env.get_mut(UBSAN_OPTIONS)
-        {
-            *options = halting_ubsan_options(Some(options));
+        if checks.crashes != CrashRule::V8 {
+            for (name, value) in &mut env {
+                if let Some(strict) = strict_sanitizer_options(name, value) {
+                    *value = strict;
+                }
+            }
         }
-        let expectation = self.expectation(&context);
         let random_seed = config.command.has(Hole::Seed).then_some(values.seed);
         let case = context.into_case(program, args, patience, Judge::Checks(checks), expectation);
         Ok(TestCase {

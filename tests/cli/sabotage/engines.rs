@@ -206,13 +206,16 @@ fn the_options_of_the_user_and_of_the_suite_follow_halt_on_error() {
 
 #[test]
 fn a_sanitizer_that_reports_to_a_file_aborts() {
-    let tree = suite(
-        "",
-        &[("a", "[ $ASAN_OPTIONS = abort_on_error=1:log_path=x ]")],
-    );
-    let mut command = tree.command(&[]);
-    command.env("ASAN_OPTIONS", "log_path=x");
-    assert!(command.output().unwrap().status.success());
+    for (lines, path) in [
+        ("", "user"),
+        ("env.ASAN_OPTIONS = 'log_path=suite'", "suite"),
+    ] {
+        let script = format!("[ $ASAN_OPTIONS = abort_on_error=1:log_path={path} ]");
+        let tree = suite(lines, &[("a", &script)]);
+        let mut command = tree.command(&[]);
+        command.env("ASAN_OPTIONS", "log_path=user");
+        assert!(command.output().unwrap().status.success(), "{path}");
+    }
 }
 
 #[test]

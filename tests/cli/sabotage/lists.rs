@@ -50,6 +50,28 @@ fn a_list_that_is_made_read_only_during_the_run_keeps_its_lines_and_its_mode() {
 }
 
 #[test]
+fn a_known_failure_does_not_make_a_crash_flaky() {
+    let crashes_once = "[ -e crashed ] && exit 1; : >crashed; kill -SEGV $$";
+    let tree = suite("", &[("a", crashes_once)]);
+    tree.file("known.txt", "s/a FAIL\n");
+    let options = ["--expectations=known.txt", "--retries=2", "--flaky=pass"];
+    says(&tree.subcommand(&options), 1, &["1 crashed"]);
+}
+
+#[test]
+fn a_known_failure_does_not_hide_a_crash_behind_a_wrapper() {
+    let tree = suite("", &[("a", "sh -c 'kill -SEGV $$'; exit $?")]);
+    let listed = ["--expectations=known.txt"];
+    tree.file("known.txt", "s/a FAIL\n");
+    says(&tree.subcommand(&listed), 1, &["1 crashed"]);
+
+    tree.file("known.txt", "");
+    says(&tree.subcommand(&UPDATE), 1, &[]);
+    assert_eq!(text(&tree, "known.txt"), "s/a CRASH\n");
+    says(&tree.subcommand(&listed), 0, &[]);
+}
+
+#[test]
 fn a_test_that_could_not_run_is_not_listed() {
     let tree = suite("setup = 'false'", &[("a", "")]);
     tree.file("known.txt", "# none\n");

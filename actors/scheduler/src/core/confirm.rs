@@ -48,7 +48,7 @@ impl SchedulerCore {
             && !self.reruns.has(index)
         {
             let denial = attempt.denial();
-            if self.may_confirm(peer, denial.is_some() || attempt.is_skipped()) {
+            if self.may_confirm(peer, attempt.may_be_due_to_machine()) {
                 let peer = peer.clone();
                 self.hold(
                     leased,
@@ -218,10 +218,7 @@ impl SchedulerCore {
         for index in std::mem::take(&mut self.confirmations.to_lease) {
             let held = self.confirmations.held.get(&index);
             if held.is_some_and(|held| {
-                self.may_confirm(
-                    &held.peer,
-                    held.denial.is_some() || held.attempt.is_skipped(),
-                )
+                self.may_confirm(&held.peer, held.attempt.may_be_due_to_machine())
             }) {
                 self.confirmations.to_lease.push_back(index);
             } else {

@@ -41,11 +41,8 @@ impl SchedulerCore {
         refuted: Option<Box<Attempt>>,
         effects: &mut Vec<Effect>,
     ) {
-        // A rerun that skipped itself has tested nothing, and one whose files have changed since has tested something
-        // else. Neither disproves the failure before it, so that failure becomes the verdict.
-        if let Some(last) = self.reruns.last_attempt(index)
-            && (attempt.is_skipped() || (attempt.ran_with_changes() && !last.ran_with_changes()))
-        {
+        let is_final = attempt.as_expected() || self.excuses.covers(&attempt);
+        if self.reruns.is_inconclusive(index, &attempt, is_final) {
             self.end_reruns_of(index, effects);
             return;
         }
@@ -55,7 +52,6 @@ impl SchedulerCore {
             effects.push(notice);
         }
         // The attempt alone comes on top of the ordinary reruns, so it is granted before their limits are looked at.
-        let is_final = attempt.as_expected() || self.excuses.covers(&attempt);
         let needs_solitude = !is_final && self.needs_solitude(index, &attempt);
         if needs_solitude {
             self.reruns.solitary.insert(index);
@@ -361,6 +357,20 @@ impl RerunQueue {
         if let Some(at) = self.to_run.iter().position(|&waits| waits == index) {
             self.to_run.remove(at);
         }
+    }
+
+    /// Whether a rerun leaves the failures before it standing, so that the last of them becomes the verdict. `is_accepted`:
+    /// the rerun's outcome would not make the run fail.
+    fn is_inconclusive(&self, index: Index, rerun: &Attempt, is_accepted: bool) -> bool {
+        let Some(Failing { attempts, .. }) = self.tests.get(&index) else {
+            return false;
+        };
+        let tests_other_files =
+            rerun.ran_with_changes() && !attempts.last().is_some_and(Attempt::ran_with_changes);
+        // A test that has crashed and then fails as it is known to would otherwise count as flaky.
+        let hides_crash =
+            is_accepted && !rerun.is_pass() && attempts.iter().any(Attempt::is_strict_crash);
+        rerun.is_skipped() || tests_other_files || hides_crash
     }
 
     /// Returns the last attempt at a test that runs again.

@@ -11,6 +11,7 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use flotilla_judge::is_doubtful_end;
 use flotilla_messages::{Cases, Event, EventKind, Outcome, Reporter, RunEnd, TestName, TestReport};
 use flotilla_suites::expectations::plain::{ListLines, name_in, with_new_outcomes, written};
 use flotilla_suites::{ListedEntry, ListedTest, TestPart, listed_key};
@@ -143,10 +144,10 @@ impl Expectations {
             .or_default();
         ended.is_unexpected |= report.counts_as_failure();
         if report.flaky() && !report.fails_as_flaky {
-            ended.outcomes.insert(report.outcome);
+            ended.outcomes.insert(outcome_once_listed(report));
         } else {
             let run = report.attempts().filter(|attempt| attempt.output.is_some());
-            ended.outcomes.extend(run.map(|attempt| attempt.outcome));
+            ended.outcomes.extend(run.map(outcome_once_listed));
         }
     }
 
@@ -329,6 +330,18 @@ impl Expectations {
             .flat_map(|line| [line.as_slice(), b"\n"])
             .collect::<Vec<_>>()
             .concat()
+    }
+}
+
+/// Returns the outcome that an attempt would have if its test were in the list.
+fn outcome_once_listed(attempt: &TestReport) -> Outcome {
+    match (&attempt.case, &attempt.output) {
+        (Some(case), Some(output))
+            if attempt.outcome == Outcome::Fail && is_doubtful_end(&case.judge, output.exit) =>
+        {
+            Outcome::Crash
+        }
+        _ => attempt.outcome,
     }
 }
 

@@ -534,6 +534,7 @@ mod tests {
             skip: SkipRule::default(),
             leaks_fail: false,
             google_test: None,
+            is_known_failure: false,
         }))
     }
 

@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use flotilla_messages::judge::{UBSAN_OPTIONS, halting_ubsan_options};
+use flotilla_messages::judge::{UBSAN_OPTIONS, strict_sanitizer_options};
 use flotilla_suites::EnvironmentRules;
 
 use crate::request::Request;
@@ -51,16 +51,14 @@ pub fn for_tests(request: &Request, rules: EnvironmentRules) -> Vec<(OsString, O
         env.push(("LANG".into(), "en_US.UTF-8".into()));
     }
     if rules.halts_ubsan {
-        let options = halting_ubsan_options(request.environment.text(UBSAN_OPTIONS));
-        env.retain(|(name, _)| name != UBSAN_OPTIONS);
-        env.push((UBSAN_OPTIONS.into(), options.into()));
+        if request.environment.variable(UBSAN_OPTIONS).is_none() {
+            env.push((UBSAN_OPTIONS.into(), OsString::new()));
+        }
         for (name, value) in &mut env {
-            // A report that goes to a file is not seen, so the way in which the process ends must show it.
-            let is_of_sanitizer = name.as_encoded_bytes().ends_with(b"SAN_OPTIONS");
-            if is_of_sanitizer && value.to_string_lossy().contains("log_path") {
-                let mut aborting = OsString::from("abort_on_error=1:");
-                aborting.push(&*value);
-                *value = aborting;
+            let strict =
+                strict_sanitizer_options(&name.to_string_lossy(), &value.to_string_lossy());
+            if let Some(strict) = strict {
+                *value = strict.into();
             }
         }
     }

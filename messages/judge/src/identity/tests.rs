@@ -272,6 +272,7 @@ fn a_golden_test_is_known_by_all_that_differs_from_its_file() {
         skip: SkipRule::default(),
         leaks_fail: false,
         google_test: None,
+        is_known_failure: false,
     });
     let filler = "ok\n".repeat(2 * LAST_LINES);
     let expected_file = format!("1\n{filler}2\n{filler}");

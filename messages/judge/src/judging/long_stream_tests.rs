@@ -104,6 +104,7 @@ fn checks() -> impl Strategy<Value = Judge> {
                 skip,
                 leaks_fail: false,
                 google_test: None,
+                is_known_failure: false,
             })
         },
     )
@@ -250,6 +251,7 @@ fn stdout_checks(required: &str, forbidden: &str) -> Judge {
         skip: SkipRule::default(),
         leaks_fail: false,
         google_test: None,
+        is_known_failure: false,
     })
 }
 
