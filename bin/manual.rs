@@ -145,6 +145,10 @@ pub struct PagesError {
 ///
 /// # Errors
 /// The directory or a page cannot be written.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the directory is a temporary one of this program"
+)]
 pub fn write_pages(
     command: Command,
     sections: &[(&str, &str)],
@@ -163,7 +167,7 @@ pub fn write_pages(
         // The generator would write through links in the place of its pages.
         let generated = tempfile::tempdir()?;
         clap_mangen::generate_to(command, generated.path())?;
-        let generated = ReadRoot::from(generated.path());
+        let generated = ReadRoot::unconfined(generated.path());
         // A directory with the default name may have come with a tree.
         if dir == Path::new(DEFAULT_DIR) && dir.is_symlink() {
             return Err(io::Error::other("it is a link; name its target"));

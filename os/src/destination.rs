@@ -82,9 +82,9 @@ impl ReadRoot {
         if destination.is_exposed {
             (self.clone(), destination.path)
         } else if self.is_confined() && !names_stream(path) {
-            (Self::default(), destination.path)
+            (Self::unconfined(""), destination.path)
         } else {
-            (Self::default(), path.to_owned())
+            (Self::unconfined(""), path.to_owned())
         }
     }
 }
@@ -206,7 +206,10 @@ impl Destination {
             opened => opened?,
         };
         let permissions = file.metadata()?.permissions();
-        Ok(Some((ReadRoot::default().read_opened(file)?, permissions)))
+        Ok(Some((
+            ReadRoot::unconfined("").read_opened(file)?,
+            permissions,
+        )))
     }
 
     /// Removes the file.

@@ -26,6 +26,7 @@ pub mod machine;
 mod paths;
 pub mod process;
 mod read_root;
+mod repository;
 pub mod sealed;
 pub mod stdio;
 pub mod terminal;
@@ -40,5 +41,6 @@ pub use errors::{
 pub use files::os_string;
 pub use machine::host_name;
 pub use paths::PathExt;
-pub use read_root::{DirEntry, OutsideError, ReadRoot, checkout_of, open, read};
+pub use read_root::{DirEntry, OutsideError, ReadRoot, open, read};
+pub use repository::{checkout_of, is_repository, repository_of};
 pub use write_root::{Access, Draft, WriteRoot, create_dirs, replace};

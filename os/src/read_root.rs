@@ -16,6 +16,7 @@ use flotilla_messages::untrusted::{LONG, untrusted_text};
 
 use crate::PathExt;
 use crate::files::open_anywhere;
+use crate::repository::checkout_of;
 
 /// The size of the largest file that is read by default, in bytes: far more than the source of any test.
 const MAX_BYTES: u64 = 64 << 20;
@@ -36,7 +37,7 @@ pub struct OutsideError {
 /// A directory below which files are read. It dereferences to its path. Paths given to its methods are relative to it, or
 /// absolute.
 ///
-/// A root that is made [from](From) a path follows links wherever they lead: people link suites into their trees, and keep
+/// An [unconfined](Self::unconfined) root follows links wherever they lead: people link suites into their trees, and keep
 /// builds on other disks. A [confined](Self::confined) one does not.
 #[derive(Clone, Debug)]
 pub struct ReadRoot {
@@ -86,6 +87,15 @@ struct Fence {
 }
 
 impl ReadRoot {
+    /// Returns a root that follows links wherever they lead. The empty path is the current directory.
+    pub fn unconfined(path: impl Into<PathBuf>) -> Self {
+        Self {
+            path: path.into(),
+            fence: None,
+            max_bytes: MAX_BYTES,
+        }
+    }
+
     /// Returns a root that reads only what ends inside it, or in one of the files and directories that are `allowed`. A link
     /// may be absolute, or lead out and in again. Allowed paths that do not exist now are ignored.
     ///
@@ -106,7 +116,7 @@ impl ReadRoot {
                 checkout,
                 allowed,
             })),
-            ..Self::from(path)
+            ..Self::unconfined(path)
         })
     }
 
@@ -143,7 +153,7 @@ impl ReadRoot {
         checkout.is_some_and(|top| path.starts_with(top))
     }
 
-    /// Whether an absolute path begins with that of the tree. The default root is no tree.
+    /// Whether an absolute path begins with that of the tree. A root with the empty path is no tree.
     pub(crate) fn has(&self, path: &Path) -> bool {
         let top = self.fence.as_ref().map_or(&self.path, |fence| &fence.real);
         top.is_absolute() && path.starts_with(top)
@@ -377,44 +387,35 @@ impl Fence {
     }
 }
 
-/// Returns the top of the repository in which a directory lies. One that has the user's home is no checkout of a stranger.
-pub fn checkout_of(dir: &Path) -> Option<&Path> {
-    let top = dir.ancestors().find(|top| top.join(".git").exists())?;
-    let home = std::env::home_dir().and_then(|home| home.real_path().ok());
-    home.is_none_or(|home| !home.starts_with(top))
-        .then_some(top)
-}
-
-/// Opens a regular file that the user has named, or whose content is only looked at.
+/// Opens a regular file by a path that no tree can change, such as one of the program's own. The lint asks each caller
+/// why that is so.
 ///
 /// # Errors
 /// As [`ReadRoot::open`].
 pub fn open(path: &Path) -> io::Result<File> {
-    ReadRoot::default().open(path)
+    ReadRoot::unconfined("").open(path)
 }
 
-/// Returns the bytes of a regular file that the user has named, or that is the program's own.
+/// Returns the bytes of such a file as [`open`] is for.
 ///
 /// # Errors
 /// As [`ReadRoot::read`].
 pub fn read(path: &Path) -> io::Result<Vec<u8>> {
-    ReadRoot::default().read(path)
+    ReadRoot::unconfined("").read(path)
 }
 
-/// The current directory, not confined.
-impl Default for ReadRoot {
-    fn default() -> Self {
-        Self::from(PathBuf::new())
+/// Only tests get a root so easily. Production code must say why it needs an [unconfined](ReadRoot::unconfined) one.
+#[cfg(any(test, feature = "for-tests"))]
+impl<P: Into<PathBuf>> From<P> for ReadRoot {
+    fn from(path: P) -> Self {
+        Self::unconfined(path)
     }
 }
 
-impl<P: Into<PathBuf>> From<P> for ReadRoot {
-    fn from(path: P) -> Self {
-        Self {
-            path: path.into(),
-            fence: None,
-            max_bytes: MAX_BYTES,
-        }
+#[cfg(any(test, feature = "for-tests"))]
+impl Default for ReadRoot {
+    fn default() -> Self {
+        Self::unconfined("")
     }
 }
 

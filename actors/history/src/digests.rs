@@ -3,22 +3,22 @@
 use std::collections::HashMap;
 use std::fs::{self};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::UNIX_EPOCH;
 
 use flotilla_messages::TestContent;
 use flotilla_messages::inputs::{Digest, Hasher};
 use flotilla_os::files::{FileStamp, FileSystem};
-use flotilla_os::unix_nanos;
+use flotilla_os::{ReadRoot, unix_nanos};
 use flotilla_store::digest_of;
 
 /// Maximum number of digests to remember. Tests that share files run one after the other.
 const MAX_REMEMBERED: usize = 4096;
 
 /// Computes the digests of tests. Most tests share files with others, such as a harness.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct TestDigests {
-    root: PathBuf,
+    root: ReadRoot,
     /// When the run began, in nanoseconds since 1970.
     began: i64,
     /// `None` for a file that was written or removed since then.
@@ -27,7 +27,7 @@ pub(crate) struct TestDigests {
 
 impl TestDigests {
     /// Creates the digests of the tests of the tree at `root`, for a run that begins now.
-    pub fn new(root: PathBuf) -> Self {
+    pub fn new(root: ReadRoot) -> Self {
         Self {
             root,
             began: unix_nanos(),
@@ -52,7 +52,7 @@ impl TestDigests {
             let digest = self
                 .files
                 .entry(file.clone())
-                .or_insert_with_key(|file| digest_since(self.began, &self.root.join(file)));
+                .or_insert_with_key(|file| digest_since(self.began, &self.root, file));
             let Some(digest) = digest else { return 0 };
             hasher.update(&digest.0);
         }
@@ -106,10 +106,14 @@ impl EngineFiles {
     ///
     /// # Errors
     /// A file cannot be read.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "engines lie anywhere; the digest is only compared, and confined tests cannot read the history"
+    )]
     pub fn digest(&self) -> io::Result<u64> {
         let mut hasher = Hasher::new();
         for file in &self.0 {
-            hasher.update(&digest_file(file)?.0);
+            hasher.update(&digest_of(flotilla_os::open(file)?)?.0);
         }
         Ok(number(&hasher.digest()))
     }
@@ -122,14 +126,13 @@ fn number(digest: &Digest) -> u64 {
 }
 
 /// Returns the digest that a file has had since `began`; `None` if it was written or removed later.
-fn digest_since(began: i64, path: &Path) -> Option<Digest> {
+fn digest_since(began: i64, root: &ReadRoot, file: &str) -> Option<Digest> {
     // A test without its file fails. The file's absence is part of its content.
     const ABSENT: Digest = Digest([0; Digest::SIZE]);
+    let path = &root.join(file);
     let (digest, dated) = match fs::metadata(path) {
         Ok(metadata) if metadata.is_file() => (
-            flotilla_os::open(path)
-                .and_then(digest_of)
-                .unwrap_or(ABSENT),
+            root.open(file).and_then(digest_of).unwrap_or(ABSENT),
             metadata,
         ),
         Ok(_) => return Some(ABSENT),
@@ -141,14 +144,6 @@ fn digest_since(began: i64, path: &Path) -> Option<Digest> {
         ),
     };
     (FileStamp::from(&dated).changed <= began).then_some(digest)
-}
-
-/// Returns the digest of a regular file. Another one, such as a pipe, might never end.
-fn digest_file(path: &Path) -> io::Result<Digest> {
-    if !fs::metadata(path)?.is_file() {
-        return Err(io::ErrorKind::Unsupported.into());
-    }
-    digest_of(flotilla_os::open(path)?)
 }
 
 #[cfg(test)]
@@ -163,7 +158,7 @@ mod tests {
             digest: Digest::from_content(b"case"),
             files: vec!["a.js".into(), "gone.js".into()],
         };
-        let digest = || TestDigests::new(dir.path().to_owned()).digest(&content);
+        let digest = || TestDigests::new(dir.path().into()).digest(&content);
         fs::write(dir.path().join("a.js"), "1").unwrap();
         let first = digest();
         fs::write(dir.path().join("a.js"), "2").unwrap();
@@ -184,7 +179,7 @@ mod tests {
             let of = |began| {
                 TestDigests {
                     began,
-                    ..TestDigests::new(dir.path().to_owned())
+                    ..TestDigests::new(dir.path().into())
                 }
                 .digest(&content)
             };

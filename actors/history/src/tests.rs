@@ -70,13 +70,7 @@ fn noted(id: &str, outcome: Outcome, millis: u32) -> NewVerdict {
 /// Starts the thread of a run. This program is the engine.
 fn start(path: &Path) -> HistoryWriter {
     let engine = EngineFiles(vec![std::env::current_exe().unwrap()]);
-    HistoryWriter::start(
-        path.to_owned(),
-        CONFIGURATION.into(),
-        PathBuf::new(),
-        engine,
-    )
-    .unwrap()
+    HistoryWriter::start(path.to_owned(), CONFIGURATION.into(), "".into(), engine).unwrap()
 }
 
 /// Records `noted` in the history as one run does, from its start to its end. Returns the notices.

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use flotilla_messages::{
     Event, EventKind, Outcome, Reporter, RunEnd, RunStatus, TestContent, TestName, Warmth,
 };
-use flotilla_os::unix_seconds;
+use flotilla_os::{ReadRoot, unix_seconds};
 
 use crate::database::DatabaseError;
 use crate::digests::{EngineFiles, TestDigests};
@@ -64,7 +64,7 @@ impl HistoryWriter {
     pub fn start(
         path: PathBuf,
         configuration: String,
-        root: PathBuf,
+        root: ReadRoot,
         engine: EngineFiles,
     ) -> io::Result<Self> {
         let known = KnownResults::default();
@@ -249,7 +249,7 @@ struct HistoryThread {
 }
 
 impl HistoryThread {
-    fn new(path: PathBuf, configuration: String, root: PathBuf, engine: EngineFiles) -> Self {
+    fn new(path: PathBuf, configuration: String, root: ReadRoot, engine: EngineFiles) -> Self {
         Self {
             path,
             configuration,

@@ -23,6 +23,7 @@ use std::time::Duration;
 use flotilla_execution::executor::LeaseId;
 use flotilla_messages::{Exit, LeftBehind, Output};
 use flotilla_os::PathExt;
+use flotilla_os::ReadRoot;
 use flotilla_os::process::preparation::{self, PrepareStep};
 use flotilla_os::process::reaper::{self, ReaperGuard};
 use flotilla_os::process::{
@@ -286,7 +287,7 @@ impl Wrapper {
             .map(|(name, value)| (name.into(), value.into()))
             .collect();
         // Workers often ignore signals. A launcher that has entered its root keeps tests from inheriting that.
-        let launcher = Launcher::new(directory.into(), env).enter_root()?;
+        let launcher = Launcher::new(ReadRoot::unconfined(directory), env).enter_root()?;
         let launch = Launch {
             inspector: None,
             argv: &argv,

@@ -32,7 +32,8 @@ impl Default for ShownOutput {
 }
 
 /// The data that reporters need to show failures.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
+#[cfg_attr(test, derive(Default))]
 pub struct Context {
     /// The root of the tree on this machine.
     pub root: ReadRoot,
@@ -64,6 +65,24 @@ impl Context {
     /// The [selection](Self::selection) of a run without TESTS and filters.
     pub const ALL_TESTS: &str = "all tests";
 
+    /// Returns the context of a run in this tree that has no tests.
+    pub fn new(root: ReadRoot) -> Self {
+        Self {
+            root,
+            builtin: Vec::new(),
+            shows: ShownOutput::default(),
+            reported: Reported::default(),
+            kept: None,
+            failed_files: FailedFiles::default(),
+            again: Vec::new(),
+            again_env: BTreeMap::new(),
+            selection: String::new(),
+            shard: (0, 1),
+            framework: "",
+            project: None,
+        }
+    }
+
     /// Returns `info` with what [`Self::from_record`] needs.
     pub fn recorded_in(&self, info: RunInfo) -> RunInfo {
         let (index, count) = self.shard;
@@ -86,6 +105,7 @@ impl Context {
     }
 
     /// Returns the context of a recorded run. Its paths are only to be shown.
+    #[expect(clippy::disallowed_methods, reason = "nothing is read for a record")]
     pub fn from_record(reader: &RunReader) -> Self {
         let info = reader.info();
         let words = |words: &[String]| words.iter().map(|word| os_string(word)).collect();
@@ -95,7 +115,7 @@ impl Context {
             .is_some_and(|rounds| rounds.count != Some(1));
         let frameworks = [Framework::Standard, Framework::NumFuzzer].map(Framework::as_str);
         Self {
-            root: os_string(&info.root).into(),
+            root: ReadRoot::unconfined(os_string(&info.root)),
             builtin: words(&info.builtin_argv),
             shows: ShownOutput::default(),
             reported: Reported::new(is_repeated, usize::MAX),

@@ -50,7 +50,7 @@ impl History {
                 .map(|program| program_file(program, request)),
         );
         let store = RecordStore::beside(&path);
-        match HistoryWriter::start(path, configuration, root.to_path_buf(), engine) {
+        match HistoryWriter::start(path, configuration, root.clone(), engine) {
             Ok(writer) => Some(Self {
                 writer,
                 repeats: products.repeats(),
@@ -200,7 +200,7 @@ pub fn place(descriptions: &[Description], root: &ReadRoot, request: &Request) -
     // SQLite opens files by their paths, which confined tests could swap in the tree. So these get a history in the cache.
     // Later commands stay with that, since the one in the build may be forged by now.
     let in_cache = place_in_cache(build, root, request);
-    let has_begun = |path: &PathBuf| path.exists() || path.with_extension("runs").exists();
+    let has_begun = |path: &PathBuf| path.exists() || RecordStore::beside(path).exists();
     if root.controls(build) || in_cache.as_ref().is_some_and(has_begun) {
         return in_cache;
     }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::{ArgMatches, Command, CommandFactory, Parser};
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::{ExitCode, System};
+use flotilla_os::ReadRoot;
 use flotilla_run::plan::PlanError;
 use flotilla_run::request::{BUILTIN, Environment};
 use flotilla_run::tree::engines::is_loose_program;
@@ -144,13 +145,24 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     Ok(ExitCode::Success)
 }
 
+/// Returns the files of the project.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "`init` starts the project's programs, and so trusts it"
+)]
+fn files(root: &Path) -> ReadRoot {
+    ReadRoot::unconfined(root)
+}
+
 /// Writes what a probe has found, unless the project has a host file already.
 fn save_host(text: &str) -> Result<(), CommandError> {
     match create(Path::new(HOST), text) {
         Ok(()) => Ok(print(&format!(
             "Wrote {HOST}, with what a probe found out about the engine.\n"
         ))?),
-        Err(CommandError::Exists(_)) if Host::named(HOST).is_ok() => Ok(()),
+        Err(CommandError::Exists(_)) if Host::named_in(&files(Path::new(".")), HOST).is_ok() => {
+            Ok(())
+        }
         Err(error) => Err(error),
     }
 }
@@ -201,7 +213,7 @@ impl Project {
         paths.sort_by_cached_key(|path| (path.iter().count(), path.clone()));
 
         let mut project = Self {
-            test262: test262_submodule(&root.into()),
+            test262: test262_submodule(&files(root)),
             ..Self::default()
         };
         for path in paths
@@ -365,7 +377,7 @@ impl Project {
             && !is_test262(&root.join(self.checkout()))
         {
             steps.push((
-                test262_fetch_command(&root.into(), self.checkout()),
+                test262_fetch_command(&files(root), self.checkout()),
                 "test262 is not here yet".into(),
             ));
         }

@@ -205,7 +205,8 @@ fn without_alias((name, value): (OsString, OsString)) -> (OsString, OsString) {
 
 /// Returns the checkout of test262 that the `runner.toml` of a tree names, if the file is the user's and valid.
 pub fn test262_of(root: &Path) -> Option<PathBuf> {
-    let file = ConfigFile::read(&root.into(), root.join(SETTINGS_FILE), Some("")).ok()??;
+    let files = ReadRoot::confined(root, []).ok()?;
+    let file = ConfigFile::read(&files, root.join(SETTINGS_FILE), Some("")).ok()??;
     root.join(file.settings.get("test262")?.as_str()?)
         .real_path()
         .ok()
@@ -230,6 +231,10 @@ struct FileLayer {
 
 /// The layers of the files, the lowest first: the user's settings, the tree's, then their profiles in the same order.
 /// `sandbox` is what the layers above say about it.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "one file is the user's own, and the other one's tree is trusted"
+)]
 fn file_layers(
     sources: &Sources<'_>,
     profile: Option<&str>,
@@ -237,7 +242,13 @@ fn file_layers(
 ) -> Result<Vec<FileLayer>, ConfigError> {
     let user = sources.user_directory.map(|dir| dir.join(SETTINGS_FILE));
     let mut user = user
-        .map(|path| ConfigFile::read(&ReadRoot::default(), path, Some("--no-config ignores it")))
+        .map(|path| {
+            ConfigFile::read(
+                &ReadRoot::unconfined(""),
+                path,
+                Some("--no-config ignores it"),
+            )
+        })
         .transpose()?
         .flatten();
     let way_out = "if you trust it, name the tree with --root; --no-tree-config ignores it";
@@ -251,7 +262,7 @@ fn file_layers(
     let root = if is_untrusted {
         ReadRoot::confined(sources.root, [])
     } else {
-        Ok(sources.root.into())
+        Ok(ReadRoot::unconfined(sources.root))
     };
     let root = root.map_err(|source| ConfigError::Read {
         path: path.clone(),

@@ -66,7 +66,7 @@ pub fn locate(args: &Args) -> Result<Located, ResolveError> {
             tests.push(word.clone());
         }
     }
-    let mut checkouts = tests.iter().filter_map(|word| checkout_of(word));
+    let mut checkouts = tests.iter().filter_map(|word| test262_around(word));
     let checkout = checkouts.next();
     if let Some(other) = checkouts.find(|other| Some(other) != checkout.as_ref()) {
         return Err(ResolveError::SecondCheckout(other));
@@ -120,7 +120,7 @@ fn project_around(root: PathBuf) -> PathBuf {
 }
 
 /// Returns the checkout of test262 that a path or a pattern leads into. A word whose first part does not exist is a name.
-fn checkout_of(word: &OsStr) -> Option<PathBuf> {
+fn test262_around(word: &OsStr) -> Option<PathBuf> {
     let existing = Path::new(word)
         .ancestors()
         .find_map(|path| path.real_path().ok())?;

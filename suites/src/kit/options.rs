@@ -142,9 +142,13 @@ impl Options {
 }
 
 impl Default for Options {
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "this is the current directory; a run passes its own root"
+    )]
     fn default() -> Self {
         Self {
-            root: ReadRoot::default(),
+            root: ReadRoot::unconfined(""),
             test_root: None,
             test262: None,
             gtest: Vec::new(),

@@ -106,6 +106,8 @@ pub struct TreeFeatures {
     pub marks_flaky_tests: bool,
     /// Whether each test gets a temporary directory, even if no option says where.
     pub supplies_temp_dirs: bool,
+    /// Whether the tree's tests may need the machine's temporary directory. V8's runner does not look at it.
+    pub needs_temp_dir: bool,
     /// Whether the tree is somebody's own project, and not a checkout of V8, Node.js or test262.
     pub is_project: bool,
     /// The topic of `runner help` for the suites that the tree has without any settings; `None` if it has none.
@@ -128,6 +130,7 @@ impl TreeFeatures {
             takes_node_options: is_node,
             marks_flaky_tests: is_node,
             supplies_temp_dirs: is_node,
+            needs_temp_dir: native != Some("v8"),
             is_project: native.is_none(),
             guide: native.or_else(|| any_suite(&test_root, custom::is_suite).then_some("suites")),
         }

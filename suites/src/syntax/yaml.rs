@@ -57,7 +57,7 @@ impl Node {
     /// Returns the text of a scalar.
     ///
     /// # Errors
-    /// It is something else.
+    /// The node is no scalar.
     pub fn text(&self) -> Result<&str, YamlError> {
         self.text.as_deref().ok_or_else(|| self.unlike("a text"))
     }
@@ -65,7 +65,7 @@ impl Node {
     /// Returns the items of a list.
     ///
     /// # Errors
-    /// It is something else.
+    /// The node is no list.
     pub fn items(&self) -> Result<&[Self], YamlError> {
         if self.text.is_some() || self.kind == Some(Collection::Mapping) {
             return Err(self.unlike("a list"));
@@ -76,7 +76,7 @@ impl Node {
     /// Returns the keys and values of a mapping.
     ///
     /// # Errors
-    /// It is something else.
+    /// The node is no mapping.
     pub fn pairs(&self) -> Result<impl Iterator<Item = (&Self, &Self)>, YamlError> {
         if self.text.is_some() || self.kind == Some(Collection::Sequence) {
             return Err(self.unlike("keys with values"));
@@ -90,7 +90,7 @@ impl Node {
     /// Returns the value of a key, if a mapping has it.
     ///
     /// # Errors
-    /// It is no mapping.
+    /// The node is no mapping.
     pub fn get(&self, wanted: &str) -> Result<Option<&Self>, YamlError> {
         let found = self
             .pairs()?

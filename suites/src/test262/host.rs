@@ -192,22 +192,23 @@ impl Host {
         Ok(text.replace(&format!("prelude = \"{kind}.js\""), &inside))
     }
 
-    /// Returns the host of this kind, or the one that this file describes (`--host`).
+    /// Returns the shipped host of this kind.
+    ///
+    /// # Errors
+    /// No such host is shipped.
+    pub fn named(kind: &str) -> Result<Self, HostError> {
+        let (text, prelude) = shipped(kind)?;
+        Self::parse(kind, text, |_| Ok(prelude.to_owned()))
+    }
+
+    /// Returns the host of this kind, or the one that this file describes (`--host`), for a run in the tree at `root`. If
+    /// the file is the tree's, so is the prelude that it names.
     ///
     /// # Errors
     /// [`HostError`]: an unknown name, a file that cannot be read, or invalid contents.
-    pub fn named(name: &str) -> Result<Self, HostError> {
-        Self::named_in(&ReadRoot::default(), name)
-    }
-
-    /// As [`Self::named`], for a run in this tree. If the file is the tree's, so is the prelude that it names.
-    ///
-    /// # Errors
-    /// As for [`Self::named`].
     pub fn named_in(root: &ReadRoot, name: &str) -> Result<Self, HostError> {
-        let unknown = match shipped(name) {
-            Ok((text, prelude)) => return Self::parse(name, text, |_| Ok(prelude.to_owned())),
-            Err(unknown) => unknown,
+        let Err(unknown) = shipped(name) else {
+            return Self::named(name);
         };
         let (files, path) = root.for_named(name.as_ref());
         match files.read(&path) {

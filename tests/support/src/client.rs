@@ -63,7 +63,8 @@ impl Files {
         let selection = Selection {
             root: self.root().into(),
             chosen,
-            ..Selection::default()
+            placed: Vec::new(),
+            withheld: Vec::new(),
         };
         scan(&selection, &mut StatCache::load("/nowhere/cache")).unwrap()
     }

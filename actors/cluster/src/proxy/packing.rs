@@ -87,7 +87,8 @@ mod tests {
         let selection = Selection {
             root: dir.path().into(),
             chosen: vec!["text".into()],
-            ..Selection::default()
+            placed: Vec::new(),
+            withheld: Vec::new(),
         };
         let tree = scan(&selection, &mut StatCache::load(dir.path().join("cache"))).unwrap();
         let mut first = None;

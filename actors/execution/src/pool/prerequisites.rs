@@ -241,11 +241,9 @@ mod tests {
                 "a script of one line timed out",
             ),
         ] {
-            let (answers, reports) = tried(
-                [end.clone(), end]
-                    .map(|end: Result<Output, String>| end.map(Some).map_err(Box::from))
-                    .into(),
-            );
+            let end: Result<Output, String> = end;
+            let trial = || end.clone().map(Some).map_err(Box::from);
+            let (answers, reports) = tried([trial(), trial()].into());
             assert_eq!((answers, reports.len()), (vec![false; 2], 1));
             assert!(
                 reports[0].starts_with(&format!("it does not load: {reason}")),

@@ -91,7 +91,8 @@ impl Site {
         let selection = Selection {
             root: root.clone().into(),
             chosen: vec!["t".into()],
-            ..Selection::default()
+            placed: Vec::new(),
+            withheld: Vec::new(),
         };
         let tree = Arc::new(scan(&selection, &mut StatCache::load(root.join("cache"))).unwrap());
         let engine = Engine::Native(self.engine.clone());

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use flotilla_execution::executor::LeaseId;
 use flotilla_messages::{Exit, Output};
+use flotilla_os::ReadRoot;
 use flotilla_os::process::{Launch, Launcher, Limits, StopSwitch, Worker};
 use signal_hook::consts::{SIGILL, SIGSYS};
 
@@ -29,8 +30,12 @@ const PROBE_OUTPUT: usize = 500;
 pub(super) struct ProbeError(String);
 
 /// Runs the job's probes, until one fails.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the job process is confined as a whole"
+)]
 pub(super) fn run(setup: &JobSetup) -> Result<(), ProbeError> {
-    let launcher = Launcher::new(setup.root.clone().into(), setup.env.clone());
+    let launcher = Launcher::new(ReadRoot::unconfined(&setup.root), setup.env.clone());
     let client = setup.client.clone().unwrap_or_default();
     let marker = setup.run.value(PROBE);
     let begun = Instant::now();

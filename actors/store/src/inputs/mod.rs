@@ -33,7 +33,8 @@ use self::walk::{Base, FoundFile, Start, walk};
 pub use self::watched::{ScannedFile, WatchedFile};
 
 /// The files and directories to send.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
+#[cfg_attr(test, derive(Default))]
 pub struct Selection {
     /// The root of the tests. Places in the tree are relative to it. If it is confined, nothing is sent that it does not
     /// allow, whichever links a test makes meanwhile.

@@ -33,7 +33,8 @@ use crate::format::counted;
 use crate::printable::on_one_line;
 
 /// The files of all reports of a run: each has its own, and the run's conclusion depends on whether all were written.
-#[derive(Debug, Default)]
+#[derive(Debug)]
+#[cfg_attr(test, derive(Default))]
 pub struct ReportFiles {
     /// The path of each report, as it was named and with all links followed.
     taken: Vec<(PathBuf, PathBuf)>,
@@ -47,8 +48,10 @@ impl ReportFiles {
     /// Returns the files of a run in the tree at `root`, whose links [do not redirect them](ReadRoot::destination).
     pub fn for_tree(root: &ReadRoot) -> Self {
         Self {
+            taken: Vec::new(),
             root: root.clone(),
-            ..Self::default()
+            inputs: Vec::new(),
+            delivery: Arc::default(),
         }
     }
 

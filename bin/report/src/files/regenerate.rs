@@ -397,9 +397,13 @@ fn check_expected(
     try_check(root, path).map_err(|source| ReportError::new(path, source))
 }
 
+#[expect(
+    clippy::disallowed_methods,
+    reason = "links are followed to find the file, and refused below if they leave the tree"
+)]
 fn try_check(root: &Path, path: &Path) -> io::Result<(Destination, Option<Permissions>)> {
     // Several tests may share one file through links. Where they lead is checked, and then no link is followed again.
-    let destination = ReadRoot::default().destination(path);
+    let destination = ReadRoot::unconfined("").destination(path);
     let target = destination.path();
     let Ok(inside) = target.strip_prefix(root.real_path()?) else {
         return Err(io::Error::other(format!(

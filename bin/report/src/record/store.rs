@@ -86,6 +86,11 @@ impl RecordStore {
         }
     }
 
+    /// Whether a run has ever been recorded here.
+    pub fn exists(&self) -> bool {
+        self.dir.exists()
+    }
+
     /// Returns the file of the history that it is beside.
     pub fn history(&self) -> PathBuf {
         self.dir.with_extension("sqlite")
@@ -157,6 +162,10 @@ impl RecordStore {
     ///
     /// # Errors
     /// The file cannot be read, or is another user's.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the records are beside the history, which confined tests cannot reach"
+    )]
     pub fn file(&self, number: u64) -> Result<File, RecordError> {
         let path = self.path(number);
         check_not_planted(&path)

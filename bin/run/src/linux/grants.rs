@@ -68,7 +68,7 @@ pub fn grants(
 }
 
 /// Prints those of these paths that have not been printed, apart from the installed system.
-pub fn announce<'a>(root: &TreeRoot, paths: impl IntoIterator<Item = &'a PathBuf>) {
+pub fn announce<'a>(root: &TreeRoot, who_gets: &str, paths: impl IntoIterator<Item = &'a PathBuf>) {
     let mut printed = root.printed.lock().unwrap_or_else(PoisonError::into_inner);
     let is_own = |path: &Path| std::env::home_dir().is_some_and(|home| path.starts_with(home));
     let notable = paths
@@ -78,7 +78,7 @@ pub fn announce<'a>(root: &TreeRoot, paths: impl IntoIterator<Item = &'a PathBuf
     let new: Vec<String> = new.map(|path| shown(path)).collect();
     if !new.is_empty() {
         notice!(
-            "runner: from outside the tree, tests get {}",
+            "runner: from outside the tree, {who_gets} {}",
             new.join(", ")
         );
     }

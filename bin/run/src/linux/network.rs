@@ -646,7 +646,7 @@ fn selection(
         .map(|library| library.source.clone())
         .collect();
     let granted = grants(root, &inputs, &sources)?;
-    announce(root, &granted);
+    announce(root, "tests get", &granted);
     let engine = |place: PathBuf| Placed {
         source: root.join(&place),
         place,

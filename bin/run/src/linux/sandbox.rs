@@ -115,7 +115,7 @@ fn confinement(root: &TreeRoot, inputs: Inputs) -> Result<Confinement, SandboxEr
             place,
         });
     }
-    announce(root, &granted);
+    announce(root, "tests get", &granted);
 
     // Commands name these files by paths that may have links, which the sandbox needs as well.
     let spelt = inputs.engines.iter().map(|place| root.join(place));
@@ -173,9 +173,9 @@ impl SandboxedCommands {
         }
     }
 
-    /// Lets the commands read these paths outside the tree, and says so.
-    pub fn let_read(&mut self, paths: Vec<PathBuf>) {
-        announce(&self.root, &paths);
+    /// Lets git read these paths outside the tree, and says so.
+    pub fn let_git_read(&mut self, paths: Vec<PathBuf>) {
+        announce(&self.root, "git gets", &paths);
         self.readable = paths;
     }
 }

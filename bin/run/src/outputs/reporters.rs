@@ -489,12 +489,12 @@ mod tests {
             },
             ..Outputs::default()
         };
-        let context = Context::default();
+        let context = Context::new("".into());
         let mut reporters = Reporters::new(
             &outputs,
             &context,
             Arc::new(NoCases),
-            ReportFiles::default(),
+            ReportFiles::for_tree(&"".into()),
         );
         reporters.add_logs(by_default);
         assert!(reporters.errors.is_empty());

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use flotilla_messages::Cases;
 use flotilla_messages::case::{named_files, normalize};
+use flotilla_os::ReadRoot;
 use flotilla_store::engine::{survey, with_files_beside};
 use flotilla_suites::{Products, SETTINGS_FILE};
 
@@ -51,9 +52,13 @@ impl RunFiles {
     }
 
     /// Returns the files of these tests of `products`.
-    pub(super) fn from_tests(products: &Products, cases: &dyn Cases, request: &Request) -> Self {
+    pub(super) fn from_tests(
+        root: &ReadRoot,
+        products: &Products,
+        cases: &dyn Cases,
+        request: &Request,
+    ) -> Self {
         let mut files = Self::named_by(request);
-        let root = &request.subject.root;
         files.inputs.extend(products.describing_files());
         for engine in fixed_engines(products, request) {
             files.add_engine(engine, &library_path(request));

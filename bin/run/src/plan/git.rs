@@ -11,12 +11,12 @@ use std::time::Duration;
 use flotilla_execution::listing::ListProcesses;
 use flotilla_messages::{ListCommand, ListRunner};
 use flotilla_os::process::Launcher;
-use flotilla_os::{PathExt, ReadRoot, checkout_of};
+use flotilla_os::{PathExt, ReadRoot, is_repository};
 
 use crate::helper_commands::reaper_command;
 use crate::linux::SandboxedCommands;
 use crate::request::{Environment, Request};
-use crate::tree::repository::is_repository;
+use crate::tree::repository::repository_parts;
 use crate::tree::root::TreeRoot;
 
 /// Lists files that are not tracked, each ended by a NUL.
@@ -177,7 +177,7 @@ impl<'a> Git<'a> {
                     .is_some_and(|home| home.starts_with(path))
             };
             parts.retain(|path| !path.starts_with(self.root) && !has_key(path));
-            sandbox.let_read(parts);
+            sandbox.let_git_read(parts);
             session.runner = Box::new(sandbox);
         }
         let top = session.path(dir, "--show-toplevel")?;
@@ -213,37 +213,6 @@ impl<'a> Git<'a> {
         }
         Ok(changed)
     }
-}
-
-/// Returns the directories that git must read for the repository of `dir`: its top, and its data if that is elsewhere, as for
-/// a worktree or a submodule. git itself cannot be asked, since it would read whatever the tree tells it to.
-fn repository_parts(dir: &Path) -> Vec<PathBuf> {
-    let Some(top) = checkout_of(dir) else {
-        return Vec::new();
-    };
-    let named_in = |file: &Path, prefix: &str| {
-        let text = ReadRoot::default().text(file)?;
-        let named = text
-            .lines()
-            .find_map(|line| line.trim_start().strip_prefix(prefix))?;
-        file.with_file_name(named).real_path().ok()
-    };
-    let marker = top.join(".git");
-    let mut parts = vec![top.to_owned()];
-    // A test may have written the marker. So the directory that it names must point back, and names no further one.
-    let Some(data) = named_in(&marker, "gitdir: ") else {
-        return parts;
-    };
-    if let Some(worktrees) = data.parent().filter(|dir| dir.ends_with("worktrees"))
-        && named_in(&data.join("gitdir"), "") == Some(marker)
-    {
-        // People also keep their checkouts in a directory of that name.
-        let is_of_git = |dir: &&Path| dir.join("objects").is_dir() && dir.join("HEAD").is_file();
-        parts.extend(worktrees.parent().filter(is_of_git).map(Path::to_owned));
-    } else if named_in(&data.join("config"), "worktree = ").is_some_and(|tree| tree == top) {
-        parts.push(data);
-    }
-    parts
 }
 
 /// Where git runs.

@@ -19,6 +19,7 @@ use std::time::Instant;
 
 use flotilla_messages::{Baseline, CaseId, Cases, Entry};
 use flotilla_os::PathExt;
+use flotilla_os::repository_of;
 use flotilla_report::name_part;
 use flotilla_suites::{OpenError, Options, Products, TEST262};
 
@@ -38,7 +39,6 @@ pub use self::setup::{Intent, TreeSetup};
 use crate::history::History;
 use crate::request::{LastRun, Order, Recalled, Request, Selection};
 use crate::slots::wanted_slots;
-use crate::tree::repository::repository_of;
 use crate::tree::root::TreeRoot;
 use crate::tree::{left_out, preparation};
 
@@ -154,7 +154,7 @@ impl Plan {
 
     /// Returns the files on which the run depends. That reads the source of each test.
     pub fn files(&self, request: &Request) -> RunFiles {
-        RunFiles::from_tests(&self.products, &*self.cases, request)
+        RunFiles::from_tests(&self.root, &self.products, &*self.cases, request)
     }
 
     /// Returns the tests in the order in which a run would start them; `None` if that is the order of the listing.

@@ -29,11 +29,7 @@ pub(super) fn finish(
     let root = readable_root(request);
     let mut files = report_files(&root, request);
     reserve_list(outputs, &mut files);
-    let report_context = Context {
-        root,
-        shard: (0, 1),
-        ..Context::default()
-    };
+    let report_context = Context::new(root);
     let mut reporters = Reporters::new(outputs, &report_context, Arc::new(NoCases), files);
     reporters.add_reports();
     if has_scores {
@@ -92,10 +88,11 @@ pub(super) fn finish(
 }
 
 /// Returns the root, with the rules for its links. One that cannot be opened has no links that could be followed.
+#[expect(clippy::disallowed_methods, reason = "the tree's own root comes first")]
 pub(super) fn readable_root(request: &Request) -> ReadRoot {
     match TreeRoot::new(request, None) {
         Ok(root) => ReadRoot::clone(&root),
-        Err(_) => request.subject.root.as_path().into(),
+        Err(_) => ReadRoot::unconfined(&request.subject.root),
     }
 }
 

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::case::{named_files, normalize};
 use flotilla_messages::{Arg, TestCase};
+use flotilla_os::ReadRoot;
 
 /// The number of bytes at the start of a script that are searched.
 const MAX_SCRIPT_BYTES: u64 = 64 << 10;
@@ -31,9 +32,10 @@ pub fn in_command(case: &TestCase, root: &Path) -> BTreeSet<PathBuf> {
 
 /// Returns the absolute paths that the text of a script may name: each word with a slash, from the root and from the
 /// script's directory.
-pub fn in_script(script: &Path, root: &Path) -> BTreeSet<PathBuf> {
+pub fn in_script(script: &Path, root: &ReadRoot) -> BTreeSet<PathBuf> {
     let mut bytes = Vec::new();
-    let read = flotilla_os::open(script)
+    let read = root
+        .open(script)
         .and_then(|file| file.take(MAX_SCRIPT_BYTES).read_to_end(&mut bytes));
     if let Err(error) = read {
         log::debug!("cannot search {}: {error}", script.display());
@@ -46,7 +48,7 @@ pub fn in_script(script: &Path, root: &Path) -> BTreeSet<PathBuf> {
         if !word.contains('/') || !relative.contains(char::is_alphabetic) {
             continue;
         }
-        for dir in [root, script.parent().unwrap_or(root)] {
+        for dir in [&**root, script.parent().unwrap_or(root)] {
             paths.insert(normalize(&dir.join(relative)));
         }
     }

@@ -97,7 +97,7 @@ pub fn temp_dir(
     let path = match &invocation.temp_dir {
         Some(named) => named.clone(),
         None if features.supplies_temp_dirs => short_temp_dir(),
-        None if features.guide == Some("v8") => return Ok(None),
+        None if !features.needs_temp_dir => return Ok(None),
         None => {
             // A test that needs the directory would fail as if its engine were broken.
             let path = std::env::temp_dir();

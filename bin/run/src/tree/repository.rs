@@ -1,34 +1,19 @@
-//! Finds the repository of a tree, and the commit that it has checked out.
+//! Reads git's own files: where a repository keeps its data, and which commit it has checked out.
 //!
-//! The commit is read from git's files: every run records it, and to start git would take longer than a short run.
+//! Every run records the commit, and to start git would take longer than a short run.
 
 use std::io::{BufRead, BufReader, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use flotilla_os::PathExt;
+use flotilla_os::{PathExt, checkout_of, repository_of};
 
 /// The most bytes that are read of a file. Branches come first among packed references.
 const MAX_BYTES: u64 = 1 << 20;
 
-/// Returns the top of the repository that has this file or directory, if one does.
-pub fn repository_of(path: &Path) -> Option<&Path> {
-    path.ancestors().find(|dir| is_repository(dir))
-}
-
-/// Whether a directory is the top of a repository.
-pub fn is_repository(path: &Path) -> bool {
-    path.join(".git").exists()
-}
-
 /// Returns the commit of the checkout that `root` is in. `None` if there is none, or its references are in a reftable.
 pub fn checked_out(root: &Path) -> Option<String> {
     let top = repository_of(root)?;
-    // In a worktree or a submodule, .git is a file.
-    let git = match lines(&top.join(".git")).next() {
-        Some(link) => top.join(link.strip_prefix("gitdir: ")?),
-        None => top.join(".git"),
-    };
-    let git = git.real_path().ok()?;
+    let git = data_elsewhere(top).or_else(|| top.join(".git").real_path().ok())?;
     let common = git.join(lines(&git.join("commondir")).next().unwrap_or_default());
     let common = common.real_path().ok()?;
     let head = lines(&git.join("HEAD")).next()?;
@@ -46,7 +31,46 @@ pub fn checked_out(root: &Path) -> Option<String> {
         .then_some(commit)
 }
 
+/// Returns the directories that git must read for the repository of `dir`: its top, and its data if that is elsewhere. git
+/// itself cannot be asked, since it would read whatever the tree tells it to.
+pub fn repository_parts(dir: &Path) -> Vec<PathBuf> {
+    let Some(top) = checkout_of(dir) else {
+        return Vec::new();
+    };
+    let mut parts = vec![top.to_owned()];
+    // A test may have written `.git`. So the directory that it names must point back, and names no further one.
+    let Some(data) = data_elsewhere(top) else {
+        return parts;
+    };
+    if let Some(worktrees) = data.parent().filter(|dir| dir.ends_with("worktrees"))
+        && path_named_in(&data.join("gitdir"), "") == Some(top.join(".git"))
+    {
+        // People also keep their checkouts in a directory of that name.
+        let is_of_git = |dir: &&Path| dir.join("objects").is_dir() && dir.join("HEAD").is_file();
+        parts.extend(worktrees.parent().filter(is_of_git).map(Path::to_owned));
+    } else if path_named_in(&data.join("config"), "worktree = ").is_some_and(|tree| tree == top) {
+        parts.push(data);
+    }
+    parts
+}
+
+/// Returns the directory that `.git` names if it is a file, as in a worktree or a submodule.
+fn data_elsewhere(top: &Path) -> Option<PathBuf> {
+    path_named_in(&top.join(".git"), "gitdir: ")
+}
+
+/// Returns the path behind `prefix` in a line of a file, without links.
+fn path_named_in(file: &Path, prefix: &str) -> Option<PathBuf> {
+    let named =
+        lines(file).find_map(|line| Some(line.trim_start().strip_prefix(prefix)?.to_owned()))?;
+    file.with_file_name(named).real_path().ok()
+}
+
 /// Returns the lines of a regular file; none of a link or a pipe.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "git's data may be outside the tree, and only the name of a commit or of a directory that points back is kept"
+)]
 fn lines(path: &Path) -> impl Iterator<Item = String> + use<> {
     let is_regular = path.symlink_metadata().is_ok_and(|found| found.is_file());
     let file = is_regular.then(|| flotilla_os::open(path).ok()).flatten();

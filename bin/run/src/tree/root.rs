@@ -32,6 +32,10 @@ impl TreeRoot {
     ///
     /// # Errors
     /// The directory cannot be opened, or it is confined and leads one of `--inputs` outside.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "this function decides whether the root is confined"
+    )]
     pub fn new(request: &Request, home: Option<PathBuf>) -> io::Result<Self> {
         let subject = &request.subject;
         let path = subject.root.as_path();
@@ -59,7 +63,7 @@ impl TreeRoot {
         );
 
         let mut as_named: Vec<PathBuf> = given.iter().map(|name| path.join(name)).collect();
-        let mut files = ReadRoot::from(path);
+        let mut files = ReadRoot::unconfined(path);
         if subject.is_confined() {
             // Whoever has typed a path inside the tree, the tree decides where it leads. So it grants nothing.
             files = ReadRoot::confined(path, [])?;

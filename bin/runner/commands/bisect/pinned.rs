@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use flotilla_messages::TestCase;
 use flotilla_messages::case::normalize;
 use flotilla_os::PathExt;
+use flotilla_os::ReadRoot;
 use flotilla_run::tree::mentions;
 use flotilla_suites::TestSources;
 
@@ -26,7 +27,7 @@ const STATUS: &str = "status";
 /// What is known of the files of the failing tests at the starting commit. All paths are absolute.
 pub struct TestFiles {
     /// The root of the tree.
-    pub root: PathBuf,
+    pub root: ReadRoot,
     /// The tests.
     pub cases: Vec<TestCase>,
     /// Where their suites are.
@@ -317,6 +318,10 @@ fn contains(paths: &BTreeSet<PathBuf>, path: &Path) -> bool {
 }
 
 /// Whether a path is another file with the name and the content of `original`.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a bisection builds the tree, and so trusts it"
+)]
 fn is_copy(path: &Path, original: &Path) -> bool {
     if path.file_name() != original.file_name()
         || path.real_path().ok() == original.real_path().ok()

@@ -9,6 +9,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use flotilla_messages::{LeaseId, Output};
+use flotilla_os::ReadRoot;
 use flotilla_os::process::{Launch, Launcher, Limits, RunId, StopSwitch, Worker};
 
 use super::error::BisectError;
@@ -37,8 +38,15 @@ impl Process<'_> {
     ///
     /// # Errors
     /// The command does not start.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "a bisection builds the tree, and so trusts it"
+    )]
     pub fn output(&self, switch: &StopSwitch) -> Result<Output, BisectError> {
-        let launcher = Launcher::new(self.dir.into(), std::env::vars_os().collect());
+        let launcher = Launcher::new(
+            ReadRoot::unconfined(self.dir),
+            std::env::vars_os().collect(),
+        );
         let marker = self.run.value(LeaseId(0));
         let env = BTreeMap::new();
         let launch = Launch::plain(self.argv, &env, self.unset_env, &marker);

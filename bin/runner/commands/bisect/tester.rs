@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use flotilla_judge::{Masks, identify};
 use flotilla_messages::{EventKind, Outcome, Output, StopReason, TestReport};
+use flotilla_os::ReadRoot;
 use flotilla_report::record::{RecordStore, RunRef};
 use flotilla_run::history;
 use flotilla_run::request::{BUILTIN, Order, Outputs, Policy, Selection};
@@ -118,7 +119,7 @@ impl<'a> Tester<'a> {
         let shell = subject.shell.as_ref().filter(|shell| *shell != BUILTIN);
         let entries = plan.cases.entries();
         Ok(TestFiles {
-            root: subject.root.clone(),
+            root: ReadRoot::clone(&plan.root),
             cases: entries
                 .filter_map(|entry| plan.cases.case(entry.id).ok())
                 .collect(),

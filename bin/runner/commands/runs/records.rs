@@ -203,6 +203,10 @@ impl<'a> Records<'a> {
 ///
 /// # Errors
 /// The latter is a link. Whether or not this directory is a tree, the user has not named its target.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the root only tells whether the file is a link, and nothing is read"
+)]
 pub fn output(
     named: Option<&Path>,
     run: &RunReader,
@@ -215,7 +219,7 @@ pub fn output(
         "run{}.{extension}",
         format::clause("-", run.number(), "")
     ));
-    let here = ReadRoot::from(Path::new(".").real_path()?);
+    let here = ReadRoot::unconfined(Path::new(".").real_path()?);
     let checked = here.destination(&path).check();
     checked.map_err(|source| ReportError::new(&path, source))?;
     Ok(path)
