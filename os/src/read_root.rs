@@ -77,7 +77,8 @@ impl DirEntry {
 /// What a confined root may read.
 #[derive(Debug)]
 struct Fence {
-    dir: Dir,
+    /// `None` if nothing may be read.
+    dir: Option<Dir>,
     /// The path of `dir`, without links.
     real: PathBuf,
     /// The top of the repository above `dir`, whose links have the same author.
@@ -108,16 +109,27 @@ impl ReadRoot {
             .into_iter()
             .flat_map(|one| real.join(one).real_path())
             .collect();
+        Ok(Self::fenced(path, real, Some(dir), allowed))
+    }
+
+    /// Returns a confined root for a tree that cannot be opened. Its files cannot be read, and its links are not followed
+    /// for writing. The path has no links.
+    pub fn closed(path: &Path) -> Self {
+        Self::fenced(path, path.to_owned(), None, Vec::new())
+    }
+
+    fn fenced(path: &Path, real: PathBuf, dir: Option<Dir>, allowed: Vec<PathBuf>) -> Self {
         let checkout = real.parent().and_then(checkout_of).map(Path::to_owned);
-        Ok(Self {
-            fence: Some(Arc::new(Fence {
-                dir,
-                real,
-                checkout,
-                allowed,
-            })),
+        let fence = Fence {
+            dir,
+            real,
+            checkout,
+            allowed,
+        };
+        Self {
+            fence: Some(Arc::new(fence)),
             ..Self::unconfined(path)
-        })
+        }
     }
 
     /// Returns the same root with another limit for the size of files, in MiB.
@@ -353,10 +365,9 @@ impl Fence {
         } else {
             relative
         };
-        Ok(self
-            .dir
-            .open_with(relative, OpenOptions::new().read(true).nonblock(true))?
-            .into_std())
+        let dir = self.dir.as_ref().ok_or(ErrorKind::PermissionDenied)?;
+        let file = dir.open_with(relative, OpenOptions::new().read(true).nonblock(true))?;
+        Ok(file.into_std())
     }
 
     /// Returns the path without links, if it may be read.

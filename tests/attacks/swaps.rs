@@ -411,3 +411,41 @@ fn a_forged_repository_gets_no_directory_mounted_and_no_file_recorded() {
             .contains(TOKEN)
     );
 }
+
+/// Runs `runner` in a directory, where it must find the root by itself.
+fn run_in(user: &User, dir: &Path, words: &str) -> Ran {
+    let mut command = Command::new(runner_path());
+    command.current_dir(dir).args(words.split(' ')).env_clear();
+    command
+        .env("PATH", "/usr/bin:/bin")
+        .env("HOME", user.path(""));
+    Ran(command.output().unwrap())
+}
+
+#[test]
+fn a_tree_that_cannot_be_opened_or_found_does_not_redirect_a_report() {
+    for words in ["--root=. --inputs=fixtures", "--no-network"] {
+        let user = User::new();
+        user.file(".config/flotilla/runner.toml", "sandbox = true", 0o600);
+        let tree = Fixture::empty();
+        symlink(user.path(".ssh"), tree.path("out")).unwrap();
+        symlink("/etc", tree.path("fixtures")).unwrap();
+        let ran = run_in(&user, &tree.root(), &format!("{words} --junit=out/key"));
+        let key = fs::read_to_string(user.path(".ssh/key")).unwrap();
+        assert_eq!(key, CANARY, "{words}: {}", ran.all());
+    }
+}
+
+#[test]
+fn a_tree_cannot_pass_for_a_suite_of_the_directory_above() {
+    let user = User::new();
+    let suite = "kind = 'files'\nfiles = '*.sh'\ncommand = 'sh {file}'";
+    user.file("work/test/pr/suite.toml", suite, 0o644);
+    user.file("work/test/pr/a.sh", "", 0o644);
+    let list = || run_in(&user, &user.path("work/test/pr"), "--untrusted-tree --list");
+    support::says(&list(), 2, &["name the tree with --root"]);
+    user.file("work/.git/HEAD", "", 0o644);
+    support::says(&list(), 0, &["pr/a"]);
+    user.file("work/test/pr/.git/HEAD", "", 0o644);
+    support::says(&list(), 2, &["name the tree with --root"]);
+}

@@ -21,8 +21,11 @@ pub fn check(given: &Given<'_>, request: &Request) -> Result<(), DistrustError> 
     if let Some(named) = &given.args.tree.root {
         check_named_root(named)?;
     }
-    // TESTS that lead into a checkout of test262 make that a suite, or the root.
     let located = given.located;
+    if !located.is_named {
+        check_found_root(&located.root)?;
+    }
+    // TESTS that lead into a checkout of test262 make that a suite, or the root.
     if located.test262.is_some() || (located.is_named && given.args.tree.root.is_none()) {
         let here = if located.is_named {
             ReadRoot::confined(".".as_ref(), [])?
@@ -37,6 +40,16 @@ pub fn check(given: &Given<'_>, request: &Request) -> Result<(), DistrustError> 
         }
     }
     Ok(())
+}
+
+/// Checks that a root which was found above the current directory is part of the same checkout. A tree in `~/test/pr` can
+/// look like a suite of a tree in `~`, and tests can write to the root.
+fn check_found_root(root: &Path) -> Result<(), DistrustError> {
+    let here = Path::new(".").real_path()?;
+    if root == here || checkout_of(&here).is_some_and(|top| root.starts_with(top)) {
+        return Ok(());
+    }
+    Err(DistrustError::RootAbove(root.to_owned()))
 }
 
 /// Checks that no link of a repository takes `--root` out of that repository. Tests can write to the root.

@@ -93,6 +93,12 @@ pub enum DistrustError {
         untrusted_text(.target.as_os_str().as_encoded_bytes(), LONG)
     )]
     Link { named: PathBuf, target: PathBuf },
+    #[error(
+        "the tree seems to begin at {}, which is not in this checkout, and tests could change all of it; with --sandbox or \
+         --untrusted-tree, name the tree with --root",
+        untrusted_text(.0.as_os_str().as_encoded_bytes(), LONG)
+    )]
+    RootAbove(PathBuf),
     #[error("cannot open the tree: {0}")]
     Open(#[from] io::Error),
 }

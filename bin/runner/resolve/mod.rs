@@ -143,6 +143,10 @@ fn unconfigured(
         .or(environment.here.as_deref())
         .unwrap_or(Path::new("."));
     let located = Located::assumed(dir.to_owned());
+    let of_user = config::load(&Sources {
+        tree_file: false,
+        ..sources(args, &located, environment)
+    });
     let sources = Sources {
         file: false,
         profile: None,
@@ -159,8 +163,10 @@ fn unconfigured(
         asks_for_sandbox: false,
     }
     .request();
-    // The files might have asked for the sandbox, so the links of the tree are not trusted.
-    request.subject.untrusted_tree |= root.is_some();
+    // The files might have asked for the sandbox, so the links of the tree are not trusted. A tree can also hide all signs
+    // that it is one, and the user's own file counts then too.
+    let is_trusted = root.is_none() && of_user.is_ok_and(|config| !config.asks_for_sandbox);
+    request.subject.untrusted_tree |= !is_trusted;
     // They might have named another build, so the place of the record is unknown.
     request.outputs.record = false;
     Refusal {

@@ -5,6 +5,7 @@ use flotilla_run::tree::left_out::how_to_fetch_data;
 use flotilla_run::tree::root::TreeRoot;
 use flotilla_suites::SETTINGS_FILE;
 
+use super::Mode;
 use super::groups::Given;
 use crate::runner::config::RunnerConfig;
 
@@ -42,6 +43,14 @@ pub fn of_settings(config: &RunnerConfig, given: &Given<'_>) -> Vec<String> {
 pub fn of_options(given: &Given<'_>, request: &Request) -> Vec<String> {
     let args = given.args;
     let mut notes = of_executors(given, request);
+    let runs_tests = matches!(given.mode, Mode::Once | Mode::Watch | Mode::UntilFail);
+    let runs_here = runs_tests && request.machines.local_jobs != Some(0);
+    if runs_here && request.subject.untrusted_tree && !request.subject.sandbox {
+        notes.push(
+            "warning: --untrusted-tree does not confine the tests on this machine; --sandbox does"
+                .into(),
+        );
+    }
     if args.no_stress {
         notes.push("--no-stress: use --variants=default,nocrankshaft".into());
     }

@@ -286,7 +286,7 @@ pub fn run_info(request: &Request, tests: &[String]) -> RunInfo {
         root: text_of(&request.subject.root),
         cwd: environment.here.as_ref().map(text_of).unwrap_or_default(),
         env_names,
-        commit: checked_out(&request.subject.root),
+        commit: checked_out(&request.subject.root, request.subject.is_confined()),
         ..RunInfo::default()
     }
 }

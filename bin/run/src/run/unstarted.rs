@@ -87,12 +87,11 @@ pub(super) fn finish(
     RunRecord::new(actix_rt::System::new().block_on(reporters.finish(end)))
 }
 
-/// Returns the root, with the rules for its links. One that cannot be opened has no links that could be followed.
-#[expect(clippy::disallowed_methods, reason = "the tree's own root comes first")]
+/// Returns the root, with the rules for its links. A tree can keep it from being opened, which must not lift these rules.
 pub(super) fn readable_root(request: &Request) -> ReadRoot {
     match TreeRoot::new(request, None) {
         Ok(root) => ReadRoot::clone(&root),
-        Err(_) => ReadRoot::unconfined(&request.subject.root),
+        Err(_) => ReadRoot::closed(&request.subject.root),
     }
 }
 

@@ -11,11 +11,19 @@ use flotilla_os::{PathExt, checkout_of, repository_of};
 const MAX_BYTES: u64 = 1 << 20;
 
 /// Returns the commit of the checkout that `root` is in. `None` if there is none, or its references are in a reftable.
-pub fn checked_out(root: &Path) -> Option<String> {
+/// A tree that `is_confined` gets no commit of another repository into the record, which its tests may read.
+pub fn checked_out(root: &Path, is_confined: bool) -> Option<String> {
     let top = repository_of(root)?;
     let git = data_elsewhere(top).or_else(|| top.join(".git").real_path().ok())?;
     let common = git.join(lines(&git.join("commondir")).next().unwrap_or_default());
     let common = common.real_path().ok()?;
+    if is_confined {
+        let parts = repository_parts(root);
+        let is_own = |dir: &Path| parts.iter().any(|part| dir.starts_with(part));
+        if !is_own(&git) || !is_own(&common) {
+            return None;
+        }
+    }
     let head = lines(&git.join("HEAD")).next()?;
     let commit = match head.strip_prefix("ref: ") {
         None => head,
@@ -94,7 +102,7 @@ mod tests {
             let path = dir.path().join(file);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, format!("{text}\n")).unwrap();
-            checked_out(&dir.path().join("tree/below"))
+            checked_out(&dir.path().join("tree/below"), false)
         };
         let [a, b, c] = ["a", "b", "c"].map(|digit| digit.repeat(40));
         assert_eq!(after(".git/HEAD", "ref: refs/heads/main"), None);
@@ -114,5 +122,18 @@ mod tests {
             (head("ref: refs/heads/../heads/main"), head("a secret")),
             (None, None)
         );
+    }
+
+    #[test]
+    fn a_confined_tree_gets_no_commit_of_another_repository() {
+        let dir = tempfile::tempdir().unwrap();
+        let top = dir.path().canonicalize().unwrap();
+        let commit = "a".repeat(40);
+        fs::create_dir_all(top.join("private/.git")).unwrap();
+        fs::write(top.join("private/.git/HEAD"), &commit).unwrap();
+        fs::create_dir(top.join("tree")).unwrap();
+        fs::write(top.join("tree/.git"), "gitdir: ../private/.git").unwrap();
+        assert_eq!(checked_out(&top.join("tree"), true), None);
+        assert_eq!(checked_out(&top.join("private"), true), Some(commit));
     }
 }
