@@ -81,7 +81,7 @@ struct Fence {
     dir: Option<Dir>,
     /// The path of `dir`, without links.
     real: PathBuf,
-    /// The top of the repository above `dir`, whose links have the same author.
+    /// The top of the outermost repository above `dir`, whose links have the same author.
     checkout: Option<PathBuf>,
     /// Files and directories outside, without links.
     allowed: Vec<PathBuf>,
@@ -119,7 +119,13 @@ impl ReadRoot {
     }
 
     fn fenced(path: &Path, real: PathBuf, dir: Option<Dir>, allowed: Vec<PathBuf>) -> Self {
-        let checkout = real.parent().and_then(checkout_of).map(Path::to_owned);
+        // Tests can make a repository within the checkout, so the outermost one counts.
+        let checkout = real
+            .ancestors()
+            .skip(1)
+            .map_while(checkout_of)
+            .last()
+            .map(Path::to_owned);
         let fence = Fence {
             dir,
             real,

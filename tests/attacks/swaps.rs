@@ -449,3 +449,91 @@ fn a_tree_cannot_pass_for_a_suite_of_the_directory_above() {
     user.file("work/test/pr/.git/HEAD", "", 0o644);
     support::says(&list(), 2, &["name the tree with --root"]);
 }
+
+#[test]
+fn a_checkout_keeps_its_links_whichever_root_it_leads_to() {
+    for (dir, words) in [
+        // A test has made a directory look like a root, within a repository of its own.
+        ("pr/test/s", "--junit=../../out/key"),
+        // The tree that was meant is not found.
+        ("elsewhere", "../pr/none --junit=../pr/out/key"),
+    ] {
+        let user = User::new();
+        for file in [
+            "pr/.git/HEAD",
+            "pr/test/.git/HEAD",
+            "pr/test/s/runner.toml",
+            "elsewhere/a",
+        ] {
+            user.file(file, "", 0o644);
+        }
+        symlink(user.path(".ssh"), user.path("pr/out")).unwrap();
+        let ran = run_in(&user, &user.path(dir), &format!("--untrusted-tree {words}"));
+        let key = fs::read_to_string(user.path(".ssh/key")).unwrap();
+        assert_eq!(key, CANARY, "{words}: {}", ran.all());
+    }
+}
+
+#[test]
+fn a_link_in_one_checkout_of_test262_does_not_lead_to_another() {
+    let user = User::new();
+    let [tree, private] = [Fixture::empty(), Fixture::empty()];
+    for checkout in [&tree, &private] {
+        for file in [
+            "harness/assert.js",
+            "harness/sta.js",
+            "features.txt",
+            "test/a.js",
+        ] {
+            checkout.file(file, CANARY);
+        }
+    }
+    symlink(private.path("test"), tree.path("test/new")).unwrap();
+    let words = format!(
+        "--untrusted-tree --cat {}",
+        tree.path("test/new/a.js").display()
+    );
+    let ran = run_in(&user, &user.path(".ssh"), &words);
+    support::says(&ran, 2, &["leads through a link of the tree"]);
+}
+
+#[test]
+#[ignore = "needs confinement"]
+fn a_directory_of_libraries_in_the_checkout_mounts_nothing() {
+    let user = User::new();
+    let tree = scripts(
+        "",
+        &format!("cat {}; exit 1", user.path(".ssh/key").display()),
+    );
+    symlink(user.path(".ssh"), tree.path("lib")).unwrap();
+    symlink(tree.root(), user.path("own-link")).unwrap();
+    tree.program("engine", "#!/bin/sh\nexec sh \"$@\"");
+    tree.file(
+        "test/s/suite.toml",
+        "kind = 'files'\nfiles = '*.sh'\ncommand = './engine {file}'",
+    );
+    let mut command = user.command(&tree, &["--sandbox"]);
+    let ran = Ran(command
+        .env("LD_LIBRARY_PATH", user.path("own-link/lib"))
+        .output()
+        .unwrap());
+    support::says(&ran, 1, &["No such file"]);
+}
+
+#[test]
+#[ignore = "needs confinement"]
+fn invalid_settings_and_a_record_together_do_not_lift_the_sandbox() {
+    let user = User::new();
+    let stolen = user.path("stolen");
+    let tree = scripts("", "exit 1");
+    user.run(&tree, &["--no-config", "--events=run.ndjson"]);
+    let list = format!(
+        "kind = 'list'\nlist = 'touch {}'\ncommand = 'true'",
+        stolen.display()
+    );
+    tree.file("test/s/suite.toml", list);
+    tree.file("runner.toml", "command-prefix = 'x'");
+    user.file(".config/flotilla/runner.toml", "sandbox = true", 0o600);
+    let ran = user.run(&tree, &["why", "s/a", "run.ndjson"]);
+    assert!(!stolen.exists(), "{}", ran.all());
+}

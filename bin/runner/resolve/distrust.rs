@@ -4,6 +4,7 @@ use std::path::Path;
 
 use flotilla_os::{PathExt, ReadRoot, checkout_of};
 use flotilla_run::Request;
+use flotilla_suites::find_root;
 
 use super::error::DistrustError;
 use super::groups::Given;
@@ -34,9 +35,11 @@ pub fn check(given: &Given<'_>, request: &Request) -> Result<(), DistrustError> 
         };
         for word in &given.args.tests {
             let existing = Path::new(word).ancestors().find(|path| path.exists());
-            if let Some(named) = existing.filter(|path| here.check_named(path).is_err()) {
+            let Some(named) = existing else { continue };
+            if here.check_named(named).is_err() {
                 return Err(link_error(named));
             }
+            check_named_root(named)?;
         }
     }
     Ok(())
@@ -52,14 +55,17 @@ fn check_found_root(root: &Path) -> Result<(), DistrustError> {
     Err(DistrustError::RootAbove(root.to_owned()))
 }
 
-/// Checks that no link of a repository takes `--root` out of that repository. Tests can write to the root.
+/// Checks that no link of a repository or a tree takes the path of a root out of that. Tests can write to the root.
 fn check_named_root(named: &Path) -> Result<(), DistrustError> {
     for link in std::path::absolute(named)?
         .ancestors()
         .filter(|part| part.is_symlink())
     {
         let dir = link.parent().unwrap_or(link).real_path()?;
-        if let Some(top) = checkout_of(&dir)
+        let tree = checkout_of(&dir)
+            .map(Path::to_owned)
+            .or_else(|| find_root(&dir));
+        if let Some(top) = tree
             && !link.real_path()?.starts_with(top)
         {
             return Err(link_error(link));

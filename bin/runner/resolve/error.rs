@@ -25,6 +25,8 @@ pub enum ResolveError {
     NoGoogleTest(#[from] NoGoogleTest),
     #[error("TESTS lead into a second checkout of test262, {}; a run can have only one", .0.display())]
     SecondCheckout(PathBuf),
+    #[error("the root of the tree now seems to be {}; start runner again if that is right", .0.display())]
+    MovedRoot(PathBuf),
     #[error(transparent)]
     Foreign(#[from] ForeignTree),
     #[error(transparent)]
@@ -68,6 +70,7 @@ impl ResolveError {
             | Self::NoRoot
             | Self::NoGoogleTest(_)
             | Self::SecondCheckout(_)
+            | Self::MovedRoot(_)
             | Self::Config(_)
             | Self::EmptyName(_)
             | Self::NotText(_)

@@ -167,6 +167,10 @@ fn unconfigured(
     // that it is one, and the user's own file counts then too.
     let is_trusted = root.is_none() && of_user.is_ok_and(|config| !config.asks_for_sandbox);
     request.subject.untrusted_tree |= !is_trusted;
+    // Without a root, any link on the way to a report may be the tree's.
+    if root.is_none() && request.subject.is_confined() && *mode != Mode::Inquiry {
+        request.subject.root = dir.ancestors().last().unwrap_or(dir).to_owned();
+    }
     // They might have named another build, so the place of the record is unknown.
     request.outputs.record = false;
     Refusal {

@@ -197,7 +197,7 @@ impl<'a> Rule<'a> {
             return Vec::new();
         }
         // The survey of all programs has reported any error.
-        let found = survey(programs, &self.root.library_path);
+        let found = survey(programs, &self.root.users_library_path());
         found
             .map(|found| found.libraries.into_values().collect())
             .unwrap_or_default()
@@ -206,11 +206,8 @@ impl<'a> Rule<'a> {
     /// Whether any program may load the library at this path without links. An ordinary run trusts its build to name
     /// libraries; a file that is no library is not among them.
     fn allows_library(&self, real: &Path) -> bool {
-        let mut searched = self
-            .root
-            .library_path
-            .iter()
-            .flat_map(|dir| dir.real_path());
+        let dirs = self.root.users_library_path();
+        let mut searched = dirs.iter().flat_map(|dir| dir.real_path());
         !self.root.is_confined()
             || is_installed(real)
             || self.allowed_above(real).is_some()

@@ -72,7 +72,6 @@ pub async fn sandbox(
 
 /// Returns the least that a sandbox must do, and prints what it shows from outside the tree.
 fn confinement(root: &TreeRoot, inputs: Inputs) -> Result<Confinement, SandboxError> {
-    let library_path = root.library_path.clone();
     // A program that is missing fails when it is started, with a better message.
     let programs: Vec<PathBuf> = inputs
         .programs
@@ -80,7 +79,7 @@ fn confinement(root: &TreeRoot, inputs: Inputs) -> Result<Confinement, SandboxEr
         .filter(|path| path.is_file())
         .cloned()
         .collect();
-    let survey = survey(&programs, &library_path)?;
+    let survey = survey(&programs, &root.library_path)?;
     let libraries: Vec<PathBuf> = survey.libraries.into_values().collect();
     // A link to other files leads nowhere in the sandbox, unless the user has named its target.
     let inputs = Inputs {
@@ -95,10 +94,8 @@ fn confinement(root: &TreeRoot, inputs: Inputs) -> Result<Confinement, SandboxEr
             .cloned(),
     );
     // What a script loads is unknown.
-    let for_scripts = library_path
-        .into_iter()
-        .filter(|dir| survey.not_elf.is_some() && !dir.starts_with(root));
-    let for_scripts: Vec<PathBuf> = for_scripts.collect();
+    let mut for_scripts = root.users_library_path();
+    for_scripts.retain(|_| survey.not_elf.is_some());
     granted.extend(for_scripts.iter().flat_map(|dir| dir.real_path()));
 
     let mut visible = granted.iter().map(PathBuf::as_path).chain([root.as_ref()]);

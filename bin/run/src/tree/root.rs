@@ -93,6 +93,13 @@ impl TreeRoot {
             printed: Arc::default(),
         })
     }
+
+    /// Returns the directories of LD_LIBRARY_PATH that the tree cannot lead elsewhere. Only those grant anything.
+    pub fn users_library_path(&self) -> Vec<PathBuf> {
+        let mut dirs = self.library_path.clone();
+        dirs.retain(|dir| !self.controls(dir));
+        dirs
+    }
 }
 
 impl Deref for TreeRoot {

@@ -8,7 +8,7 @@ use flotilla_run::{Request, RunContext, RunError, RunRecord, refuse, run_observe
 
 use self::polling::WatchedFiles;
 use crate::runner::args::Args;
-use crate::runner::resolve::{Mode, Refusal, resolve};
+use crate::runner::resolve::{Mode, ResolveError, resolve};
 
 /// Runs `first`, and after each change what `args` resolve to then, until a signal comes. `tell` gets the notes about the
 /// settings. Returns the exit code.
@@ -34,19 +34,28 @@ pub fn main(args: &Args, first: &Request, tell: &dyn Fn(String)) -> ExitCode {
             tell_error(&error);
             return ExitCode::Broken;
         }
-        record = match resolve(args, &Mode::Watch, &first.environment, tell) {
-            Ok(mut request) => {
+        let resolved = resolve(args, &Mode::Watch, &first.environment, tell);
+        record = match resolved.map_err(ResolveError::from) {
+            Ok(mut request) if request.subject.root == first.subject.root => {
                 request.outputs.opens_html = false;
                 round(&request, &context, &mut files)
             }
-            Err(Refusal { error, mut request }) => {
-                // The settings that named the reports may be unreadable, but those reports must not stay green.
-                request.outputs = files.last_request().outputs.clone();
-                request.outputs.opens_html = false;
-                refuse(&request, &context, &error, error.exit_code())
-            }
+            // Tests can make any directory look like a root, and would so choose what counts as the tree's.
+            Ok(request) => refused(
+                &ResolveError::MovedRoot(request.subject.root),
+                &context,
+                &files,
+            ),
+            Err(error) => refused(&error, &context, &files),
         };
     }
+}
+
+/// Ends a round that cannot begin. The settings that named the reports may be unreadable, but those reports must not stay green.
+fn refused(error: &ResolveError, context: &RunContext, files: &WatchedFiles) -> RunRecord {
+    let mut request = files.last_request().clone();
+    request.outputs.opens_html = false;
+    refuse(&request, context, error, error.exit_code())
 }
 
 fn round(request: &Request, context: &RunContext, files: &mut WatchedFiles) -> RunRecord {

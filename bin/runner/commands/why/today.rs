@@ -56,7 +56,11 @@ impl TodaysTree {
         let recorded = given.missing_from(&run.map(recorded_options).unwrap_or_default());
         let mut given = given.clone();
         // No option of a record, such as `--no-config`, may lift the sandbox that the user has asked for.
-        given.settings.sandbox |= own.is_ok_and(|request| request.subject.is_sandbox_of_user);
+        given.settings.sandbox |= match own {
+            Ok(request) => request.subject.is_sandbox_of_user,
+            // A tree can make its settings invalid, and then those of the user are not known.
+            Err(refusal) => refusal.request.subject.is_confined(),
+        };
         let attempt = |is_taken: &dyn Fn(&str) -> bool| -> Result<Self, CommandError> {
             let (taken, dropped): (OptionValues, _) = recorded
                 .clone()
