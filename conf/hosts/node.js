@@ -114,8 +114,10 @@ function link(module) {
   return linked;
 }
 
-const importer = (file) => async (specifier, _, attributes) => {
+const importer = (file) => async (specifier, _, attributes, phase) => {
   const module = moduleAt(at(specifier, file), typeOf(attributes));
+  // Bun's `vm` leaves this to the loader. Its own one answers in the same way.
+  if (phase === "source" && typeof Bun === "object") throw new SyntaxError("a module of JavaScript has no source");
   await link(module);
   await module.evaluate();
   // Bun does not unwrap a module.
