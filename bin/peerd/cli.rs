@@ -14,7 +14,7 @@ options! {
     #[command(
         name = "peerd",
         version = manual::version(),
-        max_term_width = 110,
+        max_term_width = 80,
         after_help = "To pair machines, run on each of them:\n  \
                       peerd start\n  \
                       peerd pair\n\n\

@@ -310,6 +310,8 @@ pub struct Labels {
     pub es5id: Option<String>,
     /// The test's id in the sixth edition (2015).
     pub es6id: Option<String>,
+    /// Whether the test expects an error.
+    pub is_negative: bool,
 }
 
 #[cfg(test)]

@@ -52,7 +52,7 @@ impl Reason {
     }
 
     /// Returns what failures with one cause have in common: the first line of the message, without
-    /// the values that were compared. Names stay, so that `"Temporal" is not defined` and
+    /// paths, numbers and the values that were compared. Names stay, so that `"Temporal" is not defined` and
     /// `"Atomics" is not defined` remain two causes.
     pub fn cause(&self) -> String {
         let line = self.message.lines().next().unwrap_or_default();
@@ -80,8 +80,11 @@ impl fmt::Display for Reason {
 /// The marks between which assertions print values.
 const BRACKETS: [(char, char); 3] = [('"', '"'), ('<', '>'), ('«', '»')];
 
-/// Replaces each value in brackets or quotes by dots, unless it is a name in quotes.
+/// Replaces each value in brackets or quotes by dots, unless it is a name or a token in quotes.
 fn without_values(mut text: &str) -> String {
+    let is_comparison = text
+        .split(' ')
+        .any(|word| word.eq_ignore_ascii_case("expected"));
     let mut result = String::new();
     while let Some(next) = text.chars().next() {
         // A `<` before a blank is an operator, as in `CHECK(a < b)`.
@@ -94,8 +97,8 @@ fn without_values(mut text: &str) -> String {
         {
             let value = &text[..end];
             text = &text[end + closing.len_utf8()..];
-            let is_subject = closing == '"' && text.starts_with(" is ") && !value.contains(' ');
-            result.push_str(if is_subject { value } else { "..." });
+            let is_name = closing == '"' && !is_comparison && !value.contains([' ', '/']);
+            result.push_str(if is_name { value } else { "..." });
             result.push(closing);
         }
     }
@@ -112,18 +115,32 @@ fn find_unescaped(text: &str, wanted: char) -> Option<usize> {
     })
 }
 
-/// Replaces each number by `N`, except for exit codes and signals, which are causes themselves.
+/// Replaces each path by `FILE`, and each number and address by `N`. Exit codes and signals are causes themselves.
 fn without_numbers(text: &str) -> String {
     let mut words = Vec::new();
     let mut previous = "";
     for word in text.split(' ') {
-        let digits = word.trim_start_matches(['(', '-']);
-        let is_number = digits.starts_with(|char: char| char.is_ascii_digit());
-        let is_cause = matches!(previous, "code" | "signal");
-        words.push(if is_number && !is_cause { "N" } else { word });
+        let bare = word.trim_start_matches(['(', '-', '\'', '`']);
+        let is_number = bare.starts_with(|char: char| char.is_ascii_digit()) || word.contains("0x");
+        words.push(if is_path(bare) {
+            "FILE"
+        } else if is_number && !matches!(previous, "code" | "signal") {
+            "N"
+        } else {
+            word
+        });
         previous = word;
     }
     words.join(" ")
+}
+
+/// Whether a word is a path, or the name of a file with a line.
+fn is_path(word: &str) -> bool {
+    let (file, after) = word.rsplit_once(':').unwrap_or((word, ""));
+    let has_line = file.contains('.') && after.starts_with(|char: char| char.is_ascii_digit());
+    let name = word.rsplit_once(['/', '\\']).map(|(_, name)| name);
+    let is_absolute = word.starts_with(['/', '$']) && word.matches('/').count() > 1;
+    has_line || name.is_some_and(|name| name.contains('.') || is_absolute)
 }
 
 #[cfg(test)]
@@ -168,6 +185,14 @@ mod tests {
             (
                 "Check failed: a < b->c (1 vs. 2).",
                 "Check failed: a < b->c N vs. N",
+            ),
+            (
+                r#"SyntaxError: Token "class" not supported in /a/b.js:3"#,
+                r#"SyntaxError: Token "class" not supported in FILE"#,
+            ),
+            (
+                "cannot open '$TMPDIR/1/a' at pc=0x7f12 (a.c:12)",
+                "cannot open FILE at N FILE",
             ),
             ("ended with exit code 3\nmore", "ended with exit code 3"),
         ];

@@ -63,7 +63,7 @@ fn a_test_that_ends_every_job_is_an_infrastructure_error_and_the_others_pass() {
     let ran = Ran(runner.output().unwrap());
     assert_eq!(ran.code(), Some(5), "{}", ran.all());
     for said in [
-        "2 tests: 2 passed, 1 infrastructure error",
+        "3 tests: 2 passed, 1 infrastructure error",
         "its executor died once while it ran alone",
     ] {
         assert!(ran.stdout().contains(said), "{}", ran.all());

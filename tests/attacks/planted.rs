@@ -22,6 +22,7 @@ const EVE: u32 = 54_321;
 /// Runs the runner in a directory below the root, so that it has to find the root and the configuration.
 fn inside(tree: &Fixture, args: &[&str]) -> Ran {
     fs::create_dir_all(tree.path("project/src")).unwrap();
+    fs::create_dir_all(tree.path(".git")).unwrap();
     let mut command = tree.in_environment(runner_path());
     command
         .env("XDG_CONFIG_HOME", tree.path("config"))

@@ -65,7 +65,7 @@ fn the_report_is_the_same_as_without_a_sandbox() {
                 // Without the duration.
                 (
                     ran.code(),
-                    ran.stdout().rsplit_once('(').unwrap().0.to_owned(),
+                    without_commands(ran.stdout().rsplit_once('(').unwrap().0),
                 )
             });
         assert!(inside.1.contains("good\n"), "{inside:?}");
@@ -148,4 +148,10 @@ fn cannot_redirect(option: &str) {
         );
         assert!(!home.path().join(".bashrc").exists());
     }
+}
+
+/// Removes the commands that debug a test, which differ since they stay in the sandbox.
+fn without_commands(text: &str) -> String {
+    let lines = text.lines().filter(|line| !line.contains("Debug: "));
+    lines.map(|line| format!("{line}\n")).collect()
 }

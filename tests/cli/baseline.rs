@@ -30,11 +30,11 @@ fn failures_are_new_already_failing_or_flaky() {
         ("fine", "echo $OLD. >>fine"),
     ]);
     let lines = [
-        "mjsunit/broken (default): FAIL (new): ",
-        "mjsunit/old (default): FAIL (already failing): ",
-        "mjsunit/worse (default): CRASH (new): ",
-        "mjsunit/moved (default): FAIL (new): ",
-        "mjsunit/flaky (default): FAIL (flaky): ",
+        "broken (default)\n  ended with exit code 1\n  Baseline: new.",
+        "old (default)\n  ended with exit code 1\n  Baseline: already failing.",
+        "worse (default)\n  ended by signal 11 (SIGSEGV)\n  Baseline: new.",
+        "^^^\n\n  Baseline: new.",
+        "flaky (default)\n  ended with exit code 1\n  Baseline: flaky.",
         "Failures compared with the baseline: 3 new; 1 already failing; 1 flaky.",
         "1 passed, 5 failed",
     ];
@@ -60,7 +60,7 @@ fn with_baseline_ok_old_failures_are_expected_in_every_report() {
     says(
         &tree.subcommand(&words),
         0,
-        &["1 failed as expected", "1 already failing"],
+        &["1 known failure", "1 already failing"],
     );
     let junit = text(&tree, "junit.xml");
     assert!(
@@ -74,7 +74,7 @@ fn with_baseline_ok_old_failures_are_expected_in_every_report() {
     says(
         &tree.subcommand(&["runs", "replay"]),
         0,
-        &["1 failed as expected"],
+        &["1 known failure"],
     );
     says(
         &tree.subcommand(&["--no-variants", "--rerun-failed"]),
@@ -82,11 +82,7 @@ fn with_baseline_ok_old_failures_are_expected_in_every_report() {
         &["1 failed"],
     );
     tree.test("broken", "[ -n \"$OLD\" ]");
-    says(
-        &tree.subcommand(&words),
-        1,
-        &["1 failed, 1 failed as expected"],
-    );
+    says(&tree.subcommand(&words), 1, &["1 failed, 1 known failure"]);
 }
 
 #[test]
@@ -101,9 +97,9 @@ fn only_a_failure_that_is_known_to_be_the_same_is_excused() {
         ("crash", "kill -SEGV $$"),
     ]);
     let lines = [
-        "mjsunit/words (default): FAIL (new): ",
-        "mjsunit/fatal (default): FAIL (new): RangeError: 1",
-        "mjsunit/crash (default): CRASH (not compared, as too little is known",
+        "not ok: 1\n\n  Baseline: new.",
+        "FAIL  mjsunit/fatal (default)\n  RangeError: 1",
+        "(SIGSEGV)\n  Baseline: not compared, as too little is known",
         "2 new; 1 already failing; 1 not compared",
     ];
     let ran = with_baseline_ok(&tree, &["--stacks=0", "--junit=junit.xml"]);
@@ -119,12 +115,12 @@ fn a_baseline_that_fails_the_tests_that_pass_is_refused() {
     says(
         &with_baseline_ok(&tree, &words),
         0,
-        &["2 passed, 1 failed as expected"],
+        &["2 passed, 1 known failure"],
     );
 
     tree.program("old/d8", "#!/bin/sh\nexit 1\n");
     let lines = [
-        "mjsunit/a (default): FAIL (not compared, as the baseline has passed no test)",
+        "Baseline: not compared, as the baseline has passed no test.",
         "the baseline is refused",
         "(2 of 2), such as mjsunit/b (default): ended with exit code 1",
     ];
@@ -159,8 +155,9 @@ fn two_crashes_are_compared_by_their_stacks_whatever_the_budget_for_stacks() {
         assert!(cc.status().unwrap().success());
     }
     let lines = [
-        "mjsunit/moved (default): CRASH (new): ",
-        "in parse, called by main",
+        // The source has changed since the build, so none of it is shown.
+        "CRASH  mjsunit/moved (default)\n  ended by signal 11 (SIGSEGV)\n\n    at parse",
+        "at main ",
         "1 new; 2 already failing",
     ];
     says(&with_baseline_ok(&tree, &["--stacks=1"]), 1, &lines);

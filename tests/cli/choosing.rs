@@ -165,7 +165,7 @@ fn filters_select_by_every_property() {
     says(
         &tree.run(&["mjsunit", "--variants=default", "-E", "not name(gone)"]),
         0,
-        &["4 tests: 3 passed, 1 failed as expected ("],
+        &["4 tests: 3 passed, 1 known failure ("],
     );
 }
 

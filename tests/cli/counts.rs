@@ -43,7 +43,7 @@ fn every_test_is_counted_and_named_for_what_it_is() {
         junit.to_str().unwrap(),
     ]);
     let counts =
-        "5 tests: 1 passed, 1 failed, 1 passed unexpectedly, 2 failed as expected, 1 skipped (";
+        "6 tests: 1 passed, 1 failed, 1 passed unexpectedly, 2 known failures, 1 skipped (";
     assert!(summary(&ran).starts_with(counts), "{}", ran.all());
     let results = json(&results);
     assert_eq!(
@@ -89,7 +89,7 @@ fn tests_skipped_in_some_variants_or_by_an_option_are_counted_as_well() {
         "--slow-tests=skip",
     ]);
     assert!(
-        summary(&ran).starts_with("3 tests: 3 passed, 2 skipped ("),
+        summary(&ran).starts_with("5 tests: 3 passed, 2 skipped ("),
         "{}",
         ran.all()
     );
@@ -120,11 +120,9 @@ fn tests_skipped_in_some_variants_or_by_an_option_are_counted_as_well() {
 
 /// Only two of the styles listed what had failed, and in the order of the run.
 #[test]
-fn failing_tests_are_listed_in_order_at_the_end_of_every_style() {
+fn failing_tests_are_listed_in_order_at_the_end_of_v8s_styles() {
     let tree = Fixture::with(&[("a", "sleep 0.2; exit 1"), ("b", "exit 1"), ("c", "exit 0")]);
-    for style in [
-        "bar", "plain", "mono", "color", "dots", "verbose", "ci", "stream",
-    ] {
+    for style in ["mono", "color", "dots", "verbose", "ci", "stream"] {
         let ran = tree.run(&["-j2", "--no-network", "--no-history", "-p", style]);
         let out = ran.stdout();
         let last: Vec<&str> = out.lines().rev().take(3).collect();
@@ -187,7 +185,7 @@ fn a_run_that_runs_out_of_time_fails_and_names_what_did_not_run() {
         "2 tests have no verdict ({reason}):\n  own/b (default)\n  own/c (default)\n"
     )));
     assert!(
-        summary(&ran).starts_with(&format!("1 test: 1 passed, 2 not run ({reason}) (")),
+        summary(&ran).starts_with(&format!("3 tests: 1 passed, 2 not run ({reason}) (")),
         "{}",
         ran.all()
     );

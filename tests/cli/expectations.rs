@@ -38,7 +38,7 @@ fn three_forms_say_the_same_and_stand_above_the_status_file() {
     says(
         &run(&tree, &[], &[]),
         1,
-        &["3 tests: 2 failed (1 crashed), 1 passed unexpectedly, 1 skipped ("],
+        &["4 tests: 2 failed (1 crashed), 1 passed unexpectedly, 1 skipped ("],
     );
     for (name, text) in [
         ("known.txt", LIST),
@@ -54,7 +54,7 @@ fn three_forms_say_the_same_and_stand_above_the_status_file() {
         says(
             &run(&tree, &[name], &["--warn-unused"]),
             0,
-            &["4 tests: 1 passed, 3 failed as expected"],
+            &["4 tests: 1 passed, 3 known failures"],
         );
     }
 }
@@ -67,12 +67,12 @@ fn later_files_come_before_earlier_ones_and_modifiers_are_added() {
     says(
         &run(&tree, &["known.txt", "more.txt"], &[]),
         1,
-        &["1 failed", "mjsunit/bad (default): FAIL"],
+        &["1 failed", "FAIL  mjsunit/bad (default)"],
     );
     says(
         &run(&tree, &["more.txt", "known.txt"], &[]),
         0,
-        &[" failed as expected"],
+        &[" known failure"],
     );
     let slow = run(
         &tree,
@@ -234,7 +234,7 @@ fn any_directory_of_a_checkout_of_test262_can_be_named() {
         says(
             &run(&tree, &["known.txt"], &["ours"]),
             0,
-            &["1 failed as expected"],
+            &["1 known failure"],
         );
     }
 }
@@ -258,7 +258,7 @@ fn test262s_modes_are_told_apart() {
         let ran = run(&tree, &["known"], &["test262"]);
         let (code, part) = match known.starts_with("built-ins") {
             false => (0, "2 tests: "),
-            true => (1, "test262/built-ins/a (default): expected FAIL, got PASS"),
+            true => (1, "XPASS  test262/built-ins/a (default)"),
         };
         says(&ran, code, &[part]);
     }
@@ -298,11 +298,7 @@ fn a_written_list_of_failures_makes_the_next_run_green() {
     assert_eq!(lines[1..], others.map(|line| format!("mjsunit/{line}")));
     // A run that reads the list can write it again.
     let again = [&write[..], &["mjsunit"]].concat();
-    says(
-        &run(&tree, &["known.txt"], &again),
-        0,
-        &[" failed as expected"],
-    );
+    says(&run(&tree, &["known.txt"], &again), 0, &[" known failure"]);
     assert_eq!(fs::read_to_string(&list).unwrap(), text);
     fs::remove_file(&list).unwrap();
     let ended = run(
@@ -357,7 +353,7 @@ fn modes_are_written_apart_where_they_differ() {
     says(
         &run(&tree, &["known.txt"], &["test262", "--variants=default"]),
         0,
-        &[" failed as expected"],
+        &[" known failure"],
     );
 }
 
@@ -488,7 +484,7 @@ fn a_list_keeps_what_it_says_of_variants_that_did_not_run() {
     says(
         &run(&tree, &["known.txt"], &[both]),
         0,
-        &["2 passed, 2 failed as expected"],
+        &["2 passed, 2 known failures"],
     );
     tree.file("known.txt", "mjsunit/a (jitles) FAIL\n");
     says(
@@ -571,9 +567,5 @@ fn a_flaky_test_that_counts_as_a_failure_is_in_the_list() {
             .ends_with("\nmjsunit/a PASS FAIL\n")
     );
     fs::remove_file(tree.path("test/mjsunit/a.js.ran")).unwrap();
-    says(
-        &run(&tree, &["known.txt"], &args),
-        0,
-        &["1 failed as expected"],
-    );
+    says(&run(&tree, &["known.txt"], &args), 0, &["1 known failure"]);
 }

@@ -82,8 +82,7 @@ fn junit_has_the_difference_from_the_expected_file() {
     ]);
     let difference = "--- test/own/a.out\n+++ <actual>\n@@ -1,2 +1,2 @@\n one\n-two\n+tw\\xff\n";
     assert!(
-        ran.stdout()
-            .contains(&format!("--- difference ---\n{difference}Command: ")),
+        ran.stdout().contains("    -two\n    +tw\\xff\n"),
         "{}",
         ran.all()
     );
@@ -120,24 +119,17 @@ fn many_failures_are_grouped_and_shown_in_part_on_a_terminal() {
     let mut child = terminal.start(&[], "exec \"$@\"", &run);
     assert_eq!(terminal.wait(&mut child), Some(1));
     let text = terminal.text().replace('\r', "");
-    assert_eq!(text.matches("some output").count(), 30, "{text}");
-    assert_eq!(
-        text.matches("some failures are only counted at the end")
-            .count(),
-        1,
-        "{text}"
-    );
-    let groups =
-        "  40 tests in mjsunit/many: FAIL: ended with exit code 1\n    mjsunit/many/0 (default)\n";
+    assert_eq!(text.matches("some output").count(), 2, "{text}");
     assert!(
-        text.contains(groups) && text.contains("\n    ... and 37 more\n"),
+        text.contains("45 failures in 45 files, with 2 causes:"),
         "{text}"
     );
-    assert!(text.contains("\n  5 tests in mjsunit/few: "), "{text}");
 
     let pasted = |command: String| Ran(tree.shell(&command));
-    let listed = pasted(command(&text, "List the 45 failures"));
-    assert_eq!(listed.stdout().lines().count(), 45, "{}", listed.all());
+    let page = tree.path("page.html");
+    let to_file = format!("--html={}", page.display());
+    let written = pasted(command(&text, "See all in the browser").replace("--open", &to_file));
+    assert!(page.exists(), "{}", written.all());
     let again = pasted(command(&text, "Rerun the 45 failures") + " --show-output=failed");
     assert!(
         again.stdout().contains("45 tests: 45 failed"),
@@ -174,10 +166,6 @@ fn the_command_of_a_rerun_chooses_the_same_tests_and_fits_the_last_lines() {
     assert!(
         last[1].starts_with("Rerun the failure: ") && last[1].contains(" 'mjsunit/fa*' "),
         "{out}"
-    );
-    assert_eq!(
-        last[2],
-        "  mjsunit/fails (default): FAIL: ended with exit code 1"
     );
     let silent = tree.run(&["--no-network", "--no-history"]);
     assert!(

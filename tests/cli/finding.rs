@@ -284,14 +284,14 @@ fn every_list_is_read_back_as_the_same_tests() {
     says(
         &tree.run(&["own", &read]),
         0,
-        &["1 passed, 12 failed as expected"],
+        &["1 passed, 12 known failures"],
     );
     // As editors of other systems save it.
     tree.file(
         "known.txt",
         format!("\u{feff}{}", list.replace('\n', "\r\n")),
     );
-    says(&tree.run(&["own", &read]), 0, &["12 failed as expected"]);
+    says(&tree.run(&["own", &read]), 0, &["12 known failures"]);
 
     let lines = tree.run(&["own", "--list"]).stdout();
     assert_eq!(lines.lines().count(), ODD.len(), "{lines}");

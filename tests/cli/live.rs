@@ -88,11 +88,9 @@ fn without_capture_each_test_prints_below_its_name_and_is_judged() {
     let text = ran.stdout();
     let order = [
         "=== mjsunit/a (default) ===\none\n",
-        "mjsunit/a default: pass\n",
         "=== mjsunit/b (default) ===\nthree\n",
-        "mjsunit/b default: FAIL\n",
         "=== mjsunit/c (default) ===\nfour\n",
-        "mjsunit/c default: pass\n",
+        "FAIL  mjsunit/b (default)\n",
         "3 tests: 2 passed, 1 failed",
     ];
     let places: Vec<_> = order.iter().map(|part| text.find(part)).collect();
@@ -177,7 +175,7 @@ fn colours_follow_the_option_and_the_variables() {
         ("--color=auto", ("CLICOLOR_FORCE", "1"), true),
         ("--color=never", ("CLICOLOR_FORCE", "1"), false),
     ] {
-        let mut command = tree.command(&["--no-network", option]);
+        let mut command = tree.command(&["--no-network", "--show-output=failed", option]);
         for name in ["NO_COLOR", "CLICOLOR", "CLICOLOR_FORCE"] {
             command.env_remove(name);
         }

@@ -15,6 +15,7 @@ mod bisect;
 mod checkout;
 mod choosing;
 mod classic;
+mod console;
 mod counts;
 mod diff;
 mod expectations;

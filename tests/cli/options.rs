@@ -75,7 +75,7 @@ fn each_architecture_is_run_in_each_mode_and_reports_tell_them_apart() {
     assert!(ran.stdout().contains("12 tests: "), "{}", ran.stdout());
     assert!(
         ran.stdout()
-            .contains("=== mjsunit/odd (default, x64.debug) ==="),
+            .contains("FAIL  mjsunit/odd (default, x64.debug)"),
         "{}",
         ran.stdout()
     );
@@ -144,7 +144,12 @@ fn a_modern_tree_has_products_where_gm_puts_them() {
     }
     let ran = tree.run(&["--arch=x64", "--mode=debug,release"]);
     assert_eq!(ran.code(), Some(0), "{}", ran.all());
-    assert_eq!(lines(&ran, "Build found: ").len(), 2, "{}", ran.stdout());
+    assert_eq!(
+        lines(&ran, "Running tests for ").len(),
+        2,
+        "{}",
+        ran.stdout()
+    );
     assert!(ran.stdout().contains("2 tests: "), "{}", ran.stdout());
 }
 
@@ -197,7 +202,7 @@ fn gn_selects_the_latest_build() {
     let ran = tree.run(&["--gn"]);
     assert_eq!(ran.code(), Some(0), "{}", ran.all());
     assert!(
-        lines(&ran, "Build found: ")[0].contains("/out.gn/new "),
+        ran.stdout().contains(" with out.gn/new/d8"),
         "{}",
         ran.stdout()
     );
@@ -254,12 +259,12 @@ fn a_test_that_runs_a_thousand_times_says_how_often_it_failed_in_one_line() {
     );
     assert!(out.contains("80 tests: "), "{out}");
     assert_eq!(
-        out.matches("=== mjsunit/often").count(),
+        out.matches("FAIL  mjsunit/often").count(),
         1,
         "one failure of a kind is enough: {out}"
     );
     assert_eq!(
-        out.matches("got FAIL").count(),
+        out.matches("exit code 1").count(),
         1,
         "the counts say the rest: {out}"
     );
@@ -355,7 +360,7 @@ fn sanitizers_get_the_same_options_as_in_v8() {
     let symbolizer =
         "external_symbolizer_path=third_party/llvm-build/Release+Asserts/bin/llvm-symbolizer";
     let expected = format!(
-        "\n[{symbolizer}:allow_user_segv_handler=1:allocator_may_return_null=1:detect_leaks=1:verbosity=1]\n"
+        " [{symbolizer}:allow_user_segv_handler=1:allocator_may_return_null=1:detect_leaks=1:verbosity=1]\n"
     );
     assert!(out.contains(&expected), "{out}");
     let plain = Fixture::with(&[("none", "[ \"$ASAN_OPTIONS\" = verbosity=1 ]")]);
@@ -401,7 +406,11 @@ fn random_stress_of_the_collector_is_flags_and_variables() {
     tree.status("[['gc_fuzzer and gc_stress', {'skipped': [SKIP]}]]");
     let ran = tree.run(&["--random-gc-stress"]);
     assert_eq!(ran.code(), Some(0), "{}", ran.all());
-    assert!(ran.stdout().contains("1 test: "), "{}", ran.stdout());
+    assert!(
+        ran.stdout().contains("1 passed, 1 skipped"),
+        "{}",
+        ran.stdout()
+    );
 }
 
 #[test]
@@ -658,7 +667,8 @@ fn all_runs_of_a_test_have_its_time_together() {
     let ran = tree.run(&["mjsunit/slow", "-t", "1"]);
     assert_eq!(ran.code(), Some(1), "{}", ran.all());
     assert!(
-        ran.stdout().contains("exceeded the time limit in run "),
+        ran.stdout()
+            .contains("exceeded the time limit of 4 s in run "),
         "{}",
         ran.stdout()
     );

@@ -58,7 +58,7 @@ fn three_commands_lead_from_a_repository_to_a_green_run() {
     says(
         &tree.subcommand(&[]),
         0,
-        &["with build/myjs", "failed as expected"],
+        &["with build/myjs", "known failure"],
     );
     // Within the checkout, the project's settings still hold.
     says(
@@ -201,7 +201,7 @@ fn a_google_test_binary_needs_no_file_and_no_other_program_is_run() {
     says(
         &tree.subcommand(&["./build/unit_tests", "--junit", "r.xml"]),
         1,
-        &["  unit_tests/A.bad: FAIL", "2 tests: 1 passed, 1 failed"],
+        &["FAIL  unit_tests/A.bad", "2 tests: 1 passed, 1 failed"],
     );
     assert!(
         !fs::read_to_string(tree.path("r.xml"))

@@ -66,7 +66,7 @@ fn a_suite_adds_patterns_and_no_hidden_file_is_quoted() {
     says(
         &tree.subcommand(&["--events=events.ndjson"]),
         1,
-        &["FAIL: .env:1: too big"],
+        &["  too big\n  .env:1\n"],
     );
     assert!(!text(&tree, "events.ndjson").contains("secret"));
     std::os::unix::fs::symlink(".env", tree.path("link")).unwrap();
@@ -74,7 +74,7 @@ fn a_suite_adds_patterns_and_no_hidden_file_is_quoted() {
     says(
         &tree.subcommand(&["--events=events.ndjson"]),
         1,
-        &["FAIL: link:1: too big"],
+        &["  too big\n  link:1\n"],
     );
     assert!(!text(&tree, "events.ndjson").contains("secret"));
     tree.file("test/own/suite.toml", format!("{suite}reasons = '('"));
@@ -86,7 +86,7 @@ fn a_suite_adds_patterns_and_no_hidden_file_is_quoted() {
 }
 
 #[test]
-fn after_thirty_failures_each_cause_is_shown_three_times() {
+fn of_many_failures_each_cause_is_shown_once_unless_all_are_asked_for() {
     let tree = Fixture::new();
     let missing = |name| format!("echo 'ReferenceError: {name} is not defined\n    at x'; exit 1");
     for number in 0..40 {
@@ -98,18 +98,18 @@ fn after_thirty_failures_each_cause_is_shown_three_times() {
     let run =
         |words: &[&str]| tree.run(&[&["--no-variants", "--order=listed", "-j1"], words].concat());
     let groups = [
-        "40 tests in mjsunit/a: FAIL: ReferenceError: Temporal is not defined",
-        "5 tests in mjsunit/b: FAIL: ReferenceError: Atomics is not defined",
+        "40  ReferenceError: Temporal is not defined",
+        " 5  ReferenceError: Atomics is not defined",
     ];
     for (option, in_full) in [
-        ("-p=plain", 33),
+        ("-p=plain", 2),
         ("--show-output=failed", 45),
         ("-p=dots", 45),
     ] {
         let ran = run(&[option]);
         says(&ran, 1, &groups);
         assert_eq!(
-            ran.stdout().matches("--- FAILED ---").count(),
+            ran.stdout().matches("Command: ").count(),
             in_full,
             "{option}"
         );

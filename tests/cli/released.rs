@@ -20,7 +20,7 @@ fn a_project_has_the_same_verdicts() {
         let tree = Fixture::empty();
         tree.copy(&format!("{version}/tree"), "");
         let ran = tree.subcommand(&["--profile", "ci"]);
-        says(&ran, 0, &["1 passed, 1 failed as expected, 1 skipped"]);
+        says(&ran, 0, &["1 passed, 1 known failure, 1 skipped"]);
         assert!(tree.path("results.xml").exists(), "{version}");
     }
 }
@@ -32,7 +32,7 @@ fn an_event_log_is_replayed() {
         let log = repository(&format!("{version}/events.ndjson"));
         let imported = tree.subcommand(&["runs", "import", log.to_str().unwrap()]);
         says(&imported, 0, &[]);
-        let shown = ["greet/hello", "1 failed, 1 failed as expected, 1 skipped"];
+        let shown = ["greet/hello", "1 failed, 1 known failure, 1 skipped"];
         says(&tree.subcommand(&["runs", "replay"]), 1, &shown);
     }
 }

@@ -267,7 +267,8 @@ fn only_a_pass_counts_from_a_warm_engine() {
     );
     assert_eq!(distinct(after(&ran, "engine=")), 2);
     assert!(
-        ran.stdout().contains("9 tests: 8 passed, 1 failed, 3 warm"),
+        ran.stdout()
+            .contains("9 tests: 8 passed (3 warm), 1 failed"),
         "{}",
         ran.all()
     );
@@ -309,7 +310,7 @@ fn tests_in_a_row_that_kill_their_engines_do_not_end_warm_running() {
     tests[8] = "true";
     let ran = run_warm(&with(&tests), &["--warm=100", "--warm-check=0"]);
     assert!(
-        ran.stdout().contains("9 tests: 9 passed, 2 warm"),
+        ran.stdout().contains("9 tests: 9 passed (2 warm)"),
         "{}",
         ran.all()
     );

@@ -64,7 +64,7 @@ fn a_test_of_a_custom_suite_can_print_at_its_deadline() {
     }
     assert_eq!(of("mine/a")["stdout"], "started\ngot TERM\n");
     assert!(
-        ran.stdout().contains("--- stdout ---\nstarted\ngot TERM\n"),
+        ran.stdout().contains("    started\n    got TERM\n"),
         "{}",
         ran.all()
     );
@@ -127,9 +127,9 @@ fn a_difference_from_the_expected_file_is_shown() {
         "nothing differs but the exit code"
     );
     let out = ran.stdout();
-    let shown = "--- difference ---\n--- test/message/many.out\n+++ <actual>\n@@ -1,4 +1,4 @@\n one\n-two\n-three\n+x\n+y\n 4\nCommand: ";
+    let shown = "differs from test/message/many.out (-)\n    @@ -1,4 +1,4 @@\n     one\n    -two\n    -three\n    +x\n";
     assert!(out.contains(shown), "{out}");
-    assert_eq!(out.matches("--- difference ---").count(), 2, "{out}");
+    assert_eq!(out.matches(" differs from ").count(), 2, "{out}");
 }
 
 #[test]
@@ -149,7 +149,7 @@ fn a_long_difference_is_shown_in_part() {
     );
     let out = ran.stdout();
     assert!(
-        out.contains("\n-38\n[... 163 more lines: --json-report=FILE (error_details) and --junit=FILE have them]\nCommand: "),
+        out.contains("    -9\n    ...\n    +1000\n") && out.contains("Left out: 182 lines"),
         "{out}"
     );
 }

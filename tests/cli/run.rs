@@ -20,7 +20,7 @@ fn outcomes_become_verdicts_and_an_exit_code() {
         out.contains("3 tests: 1 passed, 2 failed (1 crashed) ("),
         "{out}"
     );
-    assert!(out.contains("mjsunit/crash (default): CRASH"), "{out}");
+    assert!(out.contains("CRASH  mjsunit/crash (default)"), "{out}");
 
     tree.status("[[ALWAYS, {'fail': [FAIL], 'crash': [CRASH]}]]");
     let ran = tree.run(&[]);
@@ -33,7 +33,11 @@ fn a_test_expected_to_fail_that_passes_is_unexpected() {
     tree.status("[[ALWAYS, {'pass': [FAIL]}]]");
     let ran = tree.run(&[]);
     assert_eq!(ran.code(), Some(1));
-    assert!(ran.stdout().contains("UNEXPECTED PASS"), "{}", ran.stdout());
+    assert!(
+        ran.stdout().contains("XPASS  mjsunit/pass"),
+        "{}",
+        ran.stdout()
+    );
 }
 
 #[test]
@@ -69,7 +73,7 @@ fn a_deadline_ends_the_whole_group() {
     let ran = tree.run(&["-t1"]);
     assert_eq!(ran.code(), Some(1));
     assert!(
-        ran.stdout().contains("--- TIMEOUT after 1 s ---"),
+        ran.stdout().contains("exceeded the time limit of 1 s"),
         "{}",
         ran.stdout()
     );
@@ -95,7 +99,7 @@ fn a_grandchild_that_holds_the_pipes_does_not_hold_the_test() {
 #[test]
 fn output_is_capped_and_says_so() {
     let tree = Fixture::with(&[("flood", "head -c 3000000 /dev/zero | tr '\\0' x; exit 1")]);
-    let ran = tree.run(&["--max-output=1000"]);
+    let ran = tree.run(&["--max-output=1000", "--show-output=failed"]);
     let out = ran.stdout();
     assert!(
         out.contains("--- stdout, cut by --max-output ---\nxxx")
@@ -115,11 +119,7 @@ fn output_that_is_not_utf8_survives() {
         &format!("--json-test-results={}", results.display()),
         &format!("--junitout={}", junit.display()),
     ]);
-    assert!(
-        ran.stdout().contains("--- stdout ---\na\\xffb\n"),
-        "{}",
-        ran.all()
-    );
+    assert!(ran.stdout().contains("    a\\xffb\n"), "{}", ran.all());
     assert_eq!(json(&results)["results"][0]["stdout"], "a\u{fffd}b\n");
     assert!(
         std::fs::read_to_string(junit)
@@ -278,7 +278,7 @@ fn every_progress_style_shows_the_same_verdicts() {
     ]);
     for (style, parts) in [
         ("bar", &["3 tests: "][..]),
-        ("plain", &["mjsunit/fail (default): FAIL"]),
+        ("plain", &["FAIL  mjsunit/fail (default)"]),
         (
             "mono",
             &["=== mjsunit/fail (default) ===", "+   1|-   2]: Done"],
@@ -345,7 +345,7 @@ fn tests_see_english_no_shards_and_an_empty_stdin() {
         .env("GTEST_SHARD_INDEX", "0")
         .env("LANG", "de_DE.UTF-8");
     let output = command.output().unwrap();
-    assert!(String::from_utf8_lossy(&output.stdout).contains("\nen_US.UTF-8,,,\n"));
+    assert!(String::from_utf8_lossy(&output.stdout).contains(" en_US.UTF-8,,,\n"));
 }
 
 #[test]

@@ -62,7 +62,7 @@ fn may_attach() -> bool {
 
 fn shows_the_deadlock(debugger: &str) {
     let tree = with_program(debugger, "-g");
-    let ran = run(&tree, &["-t1", "mjsunit/hang"]);
+    let ran = run(&tree, &["-t1", "mjsunit/hang", "--show-output=failed"]);
     // `ps` does not list threads in the same way on all systems.
     let process = if cfg!(feature = "portable") {
         " program: sleeping"
@@ -82,7 +82,7 @@ fn shows_the_deadlock(debugger: &str) {
             1,
             &[
                 "No stacks from",
-                "--debugger 'gdb --args' 'mjsunit/hang (default)'",
+                "'mjsunit/hang (default)' --debugger 'gdb --args'",
             ],
         );
     }
@@ -91,15 +91,13 @@ fn shows_the_deadlock(debugger: &str) {
 
 fn shows_the_null_pointer(debugger: &str) {
     let tree = with_program(debugger, "-g");
-    let reason =
-        "CRASH: program.c:12: ended by signal 11 (SIGSEGV) in guilty_store, called by main";
+    let frames = ["(SIGSEGV)", "at guilty_store  program.c:12", "at main "];
+    says(&run(&tree, &["mjsunit/crash"]), 1, &frames);
+    let whole = format!("ran once more, in {debugger}, and crashed here:");
     says(
-        &run(&tree, &["mjsunit/crash"]),
+        &run(&tree, &["mjsunit/crash", "--show-output=failed"]),
         1,
-        &[
-            reason,
-            &format!("ran once more, in {debugger}, and crashed here:"),
-        ],
+        &[&whole],
     );
 }
 
@@ -134,7 +132,7 @@ fn in_the_sandbox_the_debugger_is_confined_too() {
         &format!("echo >{}; exec ./program crash", escaped.display()),
     );
     let ran = tree.run(&["--no-variants", "--stacks=1", "--sandbox", "mjsunit/crash"]);
-    says(&ran, 1, &["in guilty_store, called by main"]);
+    says(&ran, 1, &["at guilty_store "]);
     assert!(!escaped.exists());
 }
 
@@ -145,7 +143,7 @@ fn a_stripped_program_has_frames_without_names() {
     says(
         &run(&tree, &["mjsunit/crash"]),
         1,
-        &[" in ?? ()", "CRASH: ended by signal 11 (SIGSEGV)\n"],
+        &[" unnamed frames", "  ended by signal 11 (SIGSEGV)\n"],
     );
 }
 
@@ -176,10 +174,13 @@ fn without_a_debugger_the_processes_remain_for_the_first_failures() {
         &[
             " sleep: sleeping",
             "found no debugger. Install gdb",
-            "To look yourself: ",
+            "--debugger 'gdb --args'",
         ],
     );
-    assert_eq!(ran.stdout().matches("--- stacks ---").count(), 1);
+    assert_eq!(
+        ran.stdout().matches("Processes at the time limit").count(),
+        1
+    );
 }
 
 #[test]

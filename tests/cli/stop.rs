@@ -54,7 +54,7 @@ fn ctrl_c_ends_the_run_with_a_partial_summary_and_exit_code_3() {
         text.lines()
             .last()
             .unwrap()
-            .starts_with("1 test: 1 passed, 2 not run (interrupted) ("),
+            .starts_with("3 tests: 1 passed, 2 not run (interrupted) ("),
         "{text}"
     );
     until("nothing is left", || tree.processes().is_empty());

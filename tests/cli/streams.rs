@@ -177,7 +177,7 @@ fn a_test_that_something_stops_fails_at_once_and_says_why() {
         ("stops", "echo before; kill -STOP $$"),
     ]);
     let mut terminal = Terminal::new(80);
-    let command = tree.command(&["--no-network", "-t1000", "-p", "plain"]);
+    let command = tree.command(&["--no-network", "-t1000", "-p", "plain", "--color=never"]);
     let mut child = terminal.start(&[], "exec \"$@\"", &command);
     assert_eq!(terminal.wait(&mut child), Some(1), "{}", terminal.text());
     let text = terminal.text();
@@ -186,10 +186,10 @@ fn a_test_that_something_stops_fails_at_once_and_says_why() {
         ("reads", "SIGTTIN: it tried to use the terminal"),
         ("stops", "SIGSTOP: nothing resumed it"),
     ] {
-        let line = format!("mjsunit/{name} (default): FAIL: it was stopped by {why}");
+        let line = format!("mjsunit/{name} (default)\r\n  it was stopped by {why}");
         assert!(text.contains(&line), "{line}: {text}");
     }
-    assert!(text.contains("--- stdout ---\r\nbefore"), "{text}");
+    assert!(text.contains("stdout:\r\n    before"), "{text}");
 }
 
 #[test]

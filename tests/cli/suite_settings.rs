@@ -65,8 +65,8 @@ fn a_test_that_skips_itself_neither_passes_nor_fails() {
         junit.contains("skipped=\"3\"") && junit.contains("<skipped message=\"no network\"/>"),
         "{junit}"
     );
-    // Styles without a line for each test have the reasons at the end.
-    for style in ["plain", "mono", "dots", "stream", "ci"] {
+    // V8's styles without a line for each test have the reasons at the end.
+    for style in ["mono", "dots", "stream", "ci"] {
         says(
             &tree.run(&["own", "-p", style]),
             1,
@@ -112,7 +112,7 @@ fn an_exit_code_skips_only_where_that_is_asked_for() {
     says(
         &tree.run(&["own"]),
         1,
-        &["got FAIL: ended with exit code 77"],
+        &["FAIL  own/a (default)\n  ended with exit code 77"],
     );
 }
 
@@ -151,7 +151,7 @@ fn a_test_may_have_its_own_time_limit_and_number_of_reruns() {
     says(
         &tree.run(&["own/slow"]),
         1,
-        &["--- TIMEOUT after 0.3 s ---"],
+        &["exceeded the time limit of 0.3 s"],
     );
     says(
         &tree.run(&["own/flaky"]),
@@ -208,7 +208,7 @@ fn tests_whose_setup_command_fails_are_not_run() {
     );
     // The command in the reason can be pasted into a shell.
     let reason =
-        "sh -c 'echo no compiler >&2; exit 3'` failed: it ended with exit code 3\nno compiler\n";
+        "sh -c 'echo no compiler >&2; exit 3'` failed: it ended with exit code 3\n  no compiler\n";
     says(&tree.run(&["own"]), 1, &["2 tests: 2 failed", reason]);
     assert!(!tree.path("ran").exists());
     // The setup command has a time limit, and leaves nothing behind.
@@ -255,7 +255,7 @@ fn processes_that_a_test_leaves_behind_are_named() {
             "own/beside default: pass; left behind: sleep (pid ",
             "own/apart default: pass; left behind: sleep (pid ",
             "own/clean default: pass\n",
-            "3 tests: 3 passed, 2 leaked (",
+            "3 tests: 3 passed; 2 leaked (",
         ],
     );
     assert!(tree.processes().is_empty());
@@ -272,10 +272,7 @@ fn processes_that_a_test_leaves_behind_are_named() {
     says(
         &tree.run(&["own"]),
         1,
-        &[
-            "3 tests: 1 passed, 2 failed",
-            "got FAIL: left behind: sleep (pid ",
-        ],
+        &["3 tests: 1 passed, 2 failed", "  left behind: sleep (pid "],
     );
 }
 
@@ -458,6 +455,6 @@ fn a_printed_name_means_its_test_and_a_path_its_file_or_directory() {
     says(
         &tree.run(&["own", "--expectations", &list]),
         0,
-        &["2 passed, 2 failed as expected"],
+        &["2 passed, 2 known failures"],
     );
 }

@@ -35,7 +35,7 @@ fn listed(ran: &Ran) -> Vec<Value> {
 fn files_are_run_by_the_built_in_shell_and_compared() {
     let tree = examples();
     let ran = tree.run(&["files", "--shell=builtin"]);
-    says(&ran, 0, &["3 tests: 2 passed, 1 failed as expected ("]);
+    says(&ran, 0, &["3 tests: 2 passed, 1 known failure ("]);
     let lines = listed(&tree.run(&["files", "--shell=builtin", "--list-format=json"]));
     let names: Vec<_> = lines
         .iter()
@@ -75,7 +75,7 @@ fn files_are_run_by_the_built_in_shell_and_compared() {
 #[test]
 fn a_gtest_binary_lists_its_tests() {
     let tree = examples();
-    says(&tree.run(&["gtest"]), 0, &["4 tests: 4 passed"]);
+    says(&tree.run(&["gtest"]), 0, &["5 tests: 4 passed"]);
     let lines = listed(&tree.run(&["gtest", "--list-format=json", "--random-seed=7"]));
     let disabled = lines
         .iter()
@@ -103,7 +103,7 @@ fn a_gtest_binary_lists_its_tests() {
     says(
         &tree.run(&["gtest", "--run-skipped"]),
         1,
-        &["5 tests: ", "Printer.DISABLED_Colours (default): FAIL"],
+        &["5 tests: ", "FAIL  gtest/Printer.DISABLED_Colours"],
     );
 }
 
@@ -123,8 +123,8 @@ fn a_command_names_tests_and_patterns_judge_them() {
         1,
         &[
             "2 failed",
-            "list/b (default): FAIL: stdout contains \"Warning:\", which \"(?i)warning:\" forbids",
-            "list/c (default): FAIL: stdout does not match",
+            "list/b (default)\n  stdout contains \"Warning:\", which \"(?i)warning:\" forbids",
+            "list/c (default)\n  stdout does not match",
         ],
     );
 }
@@ -196,7 +196,7 @@ fn a_tree_with_only_custom_suites_is_found_from_within() {
     says(
         &run(&[]),
         0,
-        &["10 tests: 9 passed, 1 failed as expected, 1 skipped ("],
+        &["11 tests: 9 passed, 1 known failure, 1 skipped ("],
     );
     says(&run(&["nothing"]), 2, &["no test matches 'nothing'"]);
     says(
@@ -226,7 +226,7 @@ fn a_directory_of_suites_may_have_any_name() {
     says(
         &run(&["--test-root=checks"]),
         0,
-        &["10 tests: 9 passed, 1 failed as expected, 1 skipped ("],
+        &["11 tests: 9 passed, 1 known failure, 1 skipped ("],
     );
     says(&run(&[]), 2, &["runner init"]);
 }
@@ -322,7 +322,7 @@ fn status_files_and_tables_say_what_is_expected() {
         &ran,
         0,
         &[
-            "3 tests: ",
+            "4 tests: ",
             "Unused rule: test/own/own.status:1: 'e' (ALWAYS) matches no test",
             "Unused rule: test/own/suite.toml:11: 'no' matches no test",
         ],
@@ -346,7 +346,7 @@ fn test262s_frontmatter_says_which_error_must_end_a_test() {
         1,
         &[
             "4 tests: 2 passed, 2 failed",
-            "own/wrong (default): FAIL: test/own/wrong.js:6: the output does not mention SyntaxError",
+            "the output does not mention SyntaxError\n\n  test/own/wrong.js:6\n",
             "own/none",
         ],
     );

@@ -55,7 +55,7 @@ fn a_reason_names_the_tests_file_and_not_the_one_that_was_put_together() {
     let all = tree.run(&[&shell, &host]).all();
     let reasons = all
         .lines()
-        .filter(|line| line.contains("uncaught TypeError: no in "));
+        .filter(|line| line.contains("TypeError: no in "));
     let reasons: Vec<&str> = reasons.collect();
     assert!(!reasons.is_empty(), "{all}");
     assert!(
@@ -100,23 +100,18 @@ fn every_kind_of_test_has_its_verdict_on_the_built_in_shell() {
     assert_eq!(halves("language/module/imports"), ["default module"]);
     let out = ran.stdout();
     for part in [
-        "test/built-ins/Array/not-yaml.js:3: the frontmatter: ",
+        "test/built-ins/Array/not-yaml.js:3",
         "the output lacks \"Test262:AsyncTestComplete\"",
         "Test262:AsyncTestFailure:Error: on purpose",
-        "uncaught TypeError: ",
-        "uncaught Test262Error: 1 is not 2",
+        "TypeError: ",
+        "Test262Error: 1 is not 2",
         "cannot assemble the test: cannot read ",
         "expected a SyntaxError (phase parse)",
     ] {
         assert!(out.contains(part), "{part:?} is not in {}", ran.all());
     }
-    for _ in LEFT_OUT {
-        assert!(
-            ran.stderr().contains("skipped: 1 test: "),
-            "{}",
-            ran.stderr()
-        );
-    }
+    let others = format!("; and {} for other reasons", LEFT_OUT.len() - 1);
+    assert!(ran.stderr().contains(&others), "{}", ran.stderr());
 }
 
 #[test]
@@ -683,7 +678,7 @@ fn a_host_file_is_all_that_another_shell_takes() {
     );
     assert!(
         ran.stderr()
-            .contains("skipped: 1 test: the host does not support modules"),
+            .contains("skipped 1 test: the host does not support modules"),
         "{}",
         ran.stderr()
     );
@@ -719,10 +714,7 @@ fn check_command_of_failure(shell: &str) {
         .lines()
         .position(|line| line.contains("sameValue(1, 2)"))
         .unwrap();
-    let place = format!(
-        "{}:{line}",
-        tree.root().join("test/built-ins/Array/fail.js").display()
-    );
+    let place = format!("  test/built-ins/Array/fail.js:{line}\n");
     let report = tree.path("r.json");
     let args = [
         "--no-history",
@@ -738,8 +730,8 @@ fn check_command_of_failure(shell: &str) {
         .lines()
         .filter_map(|line| line.strip_prefix("Command: "))
         .collect();
-    assert_eq!(commands.len(), 2, "{}", ran.all());
-    assert_eq!(out.matches(&place).count(), 2, "{place}: {}", ran.all());
+    assert_eq!(commands.len(), 1, "{}", ran.all());
+    assert_eq!(out.matches(&place).count(), 1, "{place}: {}", ran.all());
     for command in commands {
         assert!(!command.contains("--root"), "{command}");
         let direct = Ran(Command::new("/bin/sh")

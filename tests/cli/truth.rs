@@ -72,7 +72,7 @@ fn a_google_test_passes_only_if_it_says_so_whatever_the_environment() {
                 1,
                 &[
                     "2 tests: 1 passed, 1 failed",
-                    "A.Exits (default): FAIL",
+                    "FAIL  unittests/A.Exits",
                     "GoogleTest did not report",
                 ],
             );
@@ -102,23 +102,26 @@ fn a_missing_expected_file_hides_no_crash() {
         ("ends", ""),
     ];
     let tree = scripts("[judge]\nexpected = '{dir}/{name}.out'\n", &tests);
-    says(&tree.run(&["s/crashes"]), 1, &["got CRASH"]);
+    says(&tree.run(&["s/crashes"]), 1, &["CRASH  s/crashes"]);
     says(
         &tree.run(&["s/aborts"]),
         1,
-        &["CRASH: ended by signal 6 (SIGABRT)", "the stack"],
+        &[
+            "CRASH  s/aborts\n  ended by signal 6 (SIGABRT)",
+            "the stack",
+        ],
     );
     says(
         &tree.run(&["s/ends"]),
         1,
-        &["got FAIL: cannot read the expected output"],
+        &["FAIL  s/ends\n  cannot read the expected output"],
     );
     tree.file("known.txt", "s/ends FAIL\n");
     let known = format!("--expectations={}", tree.path("known.txt").display());
     says(
         &tree.run(&["s/ends", &known]),
         1,
-        &["expected FAIL, got FAIL for another reason: cannot read the expected output"],
+        &["Expected FAIL, but for another reason"],
     );
 }
 
@@ -222,7 +225,7 @@ fn a_failure_that_only_a_peer_has_is_in_every_report() {
     });
     meeting.file("begun", "");
     let ran = Ran(run.wait_with_output().unwrap());
-    says(&ran, 0, &["(only on launch-1) ===", "the clue", "6 passed"]);
+    says(&ran, 0, &["DIFFERS  s/", "the clue", "6 passed"]);
     for report in ["r.xml", "r.json", "r.ndjson", "r.tap"] {
         assert!(
             fs::read_to_string(meeting.path(report))

@@ -48,10 +48,6 @@ fn a_single_word_selects_the_names_that_contain_it_and_says_so() {
     let tree = tree();
     let ran = tree.run(&["--no-variants", "array"]);
     says(&ran, 1, &["2 tests: ", "[only names with 'array']"]);
-    assert!(
-        ran.stdout()
-            .starts_with("Selected the tests whose names contain 'array'.")
-    );
     tree.test("mjsunt", "true");
     tree.file("list", "array");
     for strict in [

@@ -57,7 +57,7 @@ fn a_changed_engine_ends_a_run_without_peers_and_gives_no_verdict() {
             "{all}"
         );
         assert!(
-            all.contains("1 test: 1 passed, ") && all.contains("not run (the engine has changed)"),
+            all.contains("3 tests: 1 passed, ") && all.contains("not run (the engine has changed)"),
             "{all}"
         );
     }

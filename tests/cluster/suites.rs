@@ -56,7 +56,7 @@ async fn own_suites_run_on_peers() {
     };
     let ran = run(&["files", "gtest", "list", "programs", "--shell=builtin"]).await;
     assert_eq!(ran.code(), Some(0), "{}", ran.all());
-    for part in ["11 tests: ", &format!("11 on {peer}")] {
+    for part in ["12 tests: ", &format!("11 on {peer}")] {
         assert!(
             ran.stdout().contains(part),
             "{part:?} is not in {}",
@@ -69,7 +69,7 @@ async fn own_suites_run_on_peers() {
     let ran = run(&["files", "programs", "--shell=builtin"]).await;
     assert_eq!(ran.code(), Some(1), "{}", ran.all());
     for part in [
-        "expected \"hello, you\"",
+        "-hello, you",
         "stdout does not match \"^forty-two$\"",
         "2 failed",
     ] {

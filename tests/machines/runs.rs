@@ -56,11 +56,7 @@ fn the_demo_is_green_on_a_peers_built_in_shell() {
             line.split(' ').next().unwrap().to_owned()
         };
         assert_eq!(count(&there), count(&here));
-        assert!(
-            there
-                .stdout()
-                .contains(&format!("0 tests ran on this machine, {} on", count(&here)))
-        );
+        assert!(there.stdout().contains("0 tests ran on this machine, "));
     }
     // The peer's log names the client and its job.
     let begins = format!("starting a job of {}: ", own.name());
@@ -193,12 +189,12 @@ fn the_output_of_a_peers_tests_is_shown_as_if_they_had_run_here() {
     let ran = run(&tree, &["--show-output=passed"]);
     assert!(
         ran.stdout()
-            .contains("=== mjsunit/a (default): PASS ===\n--- stdout ---\nI pass\n"),
+            .contains("PASS  mjsunit/a (default)\n--- stdout ---\nI pass\n"),
         "{}",
         ran.all()
     );
     let tree = support::test262::checkout();
-    let ran = run(&tree, &["built-ins/Array/fail"]);
+    let ran = run(&tree, &["built-ins/Array/fail", "--show-output=failed"]);
     let file = tree.root().join("test/built-ins/Array/fail.js");
     assert!(
         ran.stdout().contains(&format!("{}:", file.display())),

@@ -10,7 +10,7 @@ fn paths_may_have_blanks_and_any_letters() {
     let tree = Tree::v8(&[("größe 1/тест 2", "print ß\nexit 1"), ("other", "")]);
     let name = "mjsunit/größe 1/тест 2";
     tree.run(&["test/mjsunit/größe 1/тест 2.js", "--junit=ré sultat.xml"])
-        .says(1, &[name, "\nß\n", "1 test: 1 failed"]);
+        .says(1, &[name, " ß\n", "1 test: 1 failed"]);
     has(&tree.text("ré sultat.xml"), &["größe 1/тест 2"]);
     tree.run(&["--rerun-failed"]).says(1, &[name]);
 }
@@ -143,7 +143,7 @@ fn cr_lf_ends_a_line_in_expected_files_and_in_output() {
             tree.file(&format!("test/{suite}/{name}{expected}"), text);
         }
         tree.run(&[suite])
-            .says(1, &["/differs (default) ===", "2 passed, 1 failed"]);
+            .says(1, &["/differs (default)\n", "2 passed, 1 failed"]);
     }
 }
 
@@ -173,7 +173,7 @@ fn cr_lf_ends_a_line_in_sources_and_lists() {
         "prefix parallel\r\n[true]\r\ntest-b: SKIP\r\n",
     );
     tree.file("known.txt", "parallel/test-c FAIL\r\n");
-    let counts = "1 passed, 1 failed as expected, 1 skipped";
+    let counts = "1 passed, 1 known failure, 1 skipped";
     tree.run(&["--expectations=known.txt", "--show-output=all"])
         .says(0, &["[--own]", counts]);
 }

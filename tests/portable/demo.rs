@@ -10,7 +10,7 @@ fn demo(args: &[&str]) -> Ran {
 
 #[test]
 fn the_demo_is_green() {
-    let parts = ["built-in shell", " failed as expected, 9 skipped ("];
+    let parts = ["built-in shell", " known failures, 9 skipped ("];
     demo(&[]).says(0, &parts);
 }
 

@@ -16,10 +16,10 @@ fn a_v8_tree_runs_on_its_d8_and_obeys_its_status_file() {
     );
     let parts = [
         &exe("d8"),
-        "=== mjsunit/deep/fails (default) ===",
-        "--- stdout ---\nout\n",
-        "--- stderr ---\nerr\n",
-        "3 tests: 1 passed, 1 failed, 1 failed as expected, 1 skipped",
+        "FAIL  mjsunit/deep/fails (default)",
+        "stdout:\n    out\n",
+        "stderr:\n    err\n",
+        "4 tests: 1 passed, 1 failed, 1 known failure, 1 skipped",
     ];
     tree.run(&[]).says(1, &parts);
 }
@@ -41,9 +41,9 @@ fn a_node_tree_runs_on_its_node() {
     ]);
     let parts = [
         "[--own]",
-        "=== sequential/test-c (default) ===",
+        "FAIL  sequential/test-c (default)",
         "broken",
-        "2 tests: 1 passed, 1 failed, 1 skipped",
+        "3 tests: 1 passed, 1 failed, 1 skipped",
     ];
     tree.run(&["--show-output=all"]).says(1, &parts);
 }
@@ -100,7 +100,7 @@ pub fn test262() -> Tree {
 }
 
 const TEST262_VERDICTS: [&str; 2] = [
-    "=== test262/language/fails (default, strict) ===",
+    "FAIL  test262/language/fails [sloppy, strict]",
     "8 tests: 6 passed, 2 failed (",
 ];
 
@@ -127,7 +127,7 @@ fn a_suite_of_files_has_its_own_judge() {
             ("unable", "exit 77"),
         ],
     );
-    let parts = ["=== own/deep/bad ===", "1 passed, 1 failed, 1 skipped"];
+    let parts = ["FAIL  own/deep/bad", "1 passed, 1 failed, 1 skipped"];
     tree.run(&[]).says(1, &parts);
 }
 
@@ -150,7 +150,7 @@ fn a_googletest_binary_is_a_suite_with_its_name() {
     let tree = Tree::empty();
     tree.stub("build/units");
     tree.run(&[&exe("./build/units")])
-        .says(1, &["=== units/Stub.Bad ===", "1 passed, 1 failed"]);
+        .says(1, &["FAIL  units/Stub.Bad", "1 passed, 1 failed"]);
     tree.run(&["./build/units/Stub.Good"])
         .says(0, &["1 test: 1 passed"]);
 }

@@ -12,7 +12,7 @@ fn an_invalid_access_to_memory_is_a_crash() {
         Tree::node(&[("parallel/test-a", "crash")]),
         Tree::own("", &[("a", "crash")]),
     ] {
-        tree.run(&[]).says(1, &["got CRASH", "(1 crashed)"]);
+        tree.run(&[]).says(1, &["CRASH  ", "(1 crashed)"]);
     }
 }
 
@@ -21,8 +21,8 @@ fn an_invalid_access_to_memory_is_a_crash() {
 #[test]
 fn only_some_exit_codes_are_crashes_and_all_are_shown_unsigned() {
     for (code, outcome, shown) in [
-        ("0xC0000005", "got CRASH", "3221225477 [C0000005]"),
-        ("0x80000003", "got CRASH", "2147483651 [80000003]"),
+        ("0xC0000005", "CRASH  ", "3221225477 [C0000005]"),
+        ("0x80000003", "CRASH  ", "2147483651 [80000003]"),
         ("0xC0000409", "got FAIL", "3221226505 [C0000409]"),
         ("-1", "got FAIL", "4294967295 [FFFFFFFF]"),
         ("3", "got FAIL", "exit code 3"),
@@ -42,7 +42,7 @@ fn a_timeout_ends_the_test_with_its_children_and_keeps_its_output() {
         process.assert_killed();
     }
     run.finish()
-        .says(1, &["got TIMEOUT", "begun", "(1 timed out)"]);
+        .says(1, &["TIMEOUT  ", "begun", "(1 timed out)"]);
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn ctrl_c_ends_the_run_with_a_summary_and_leaves_no_process() {
         process.assert_killed();
     }
     run.finish()
-        .says(3, &["1 test: 1 passed, 2 not run (interrupted)"]);
+        .says(3, &["3 tests: 1 passed, 2 not run (interrupted)"]);
 }
 
 #[test]

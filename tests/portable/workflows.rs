@@ -16,7 +16,7 @@ fn a_baseline_shows_that_a_failure_is_not_new() {
     let tree = Tree::v8(&[("a", "exit 1")]);
     tree.stub("before/d8");
     tree.run(&["--baseline=before", "--baseline-ok"])
-        .says(0, &["1 failed as expected"]);
+        .says(0, &["1 known failure"]);
 }
 
 #[test]

@@ -147,7 +147,7 @@ impl HistoryDb {
     ) -> Result<HashMap<u64, LastResult>, DatabaseError> {
         self.database.read(|connection| {
             let sql = format!(
-                "SELECT test, millis, samples, flaky_last OR NOT as_expected, last_run
+                "SELECT test, millis, samples, flaky_last OR NOT as_expected, last_run, outcome, last_change
                  FROM results WHERE {IN_CONFIGURATION}"
             );
             let mut statement = connection.prepare(&sql)?;
@@ -159,6 +159,8 @@ impl HistoryDb {
                     millis: Mean::from_stored(row.get(1)?, row.get(2)?).millis(),
                     has_failed: row.get(3)?,
                     time: row.get::<_, i64>(4)?.try_into().unwrap_or_default(),
+                    outcome: Outcome::named(row.get_ref(5)?.as_str()?),
+                    last_change: row.get::<_, i64>(6)?.try_into().unwrap_or_default(),
                 };
                 results.insert(key.cast_unsigned(), last);
                 if results.len().is_multiple_of(1024) && !go_on() {

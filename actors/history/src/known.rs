@@ -5,6 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
+use flotilla_messages::Outcome;
+
 /// What a tree's history says about one test.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct LastResult {
@@ -14,6 +16,10 @@ pub struct LastResult {
     pub has_failed: bool,
     /// When that was recorded, in seconds since 1970.
     pub time: u64,
+    /// The outcome of the last run.
+    pub outcome: Option<Outcome>,
+    /// When the outcome last changed, in seconds since 1970; 0 if it never has.
+    pub last_change: u64,
 }
 
 /// The known results of a run's tests, which arrive while it runs. Clones share their content.
@@ -89,6 +95,8 @@ mod tests {
             millis: Some(millis),
             has_failed: false,
             time: 0,
+            outcome: None,
+            last_change: 0,
         };
         known.set([(2, took(20.0)), (1, took(1500.0))].into());
         assert_eq!(known.expected(1), Some(Duration::from_millis(1500)));

@@ -3,13 +3,55 @@
 use std::io::{self, Write};
 
 use crate::printable::{is_in_github_actions, printable, without_commands};
-use crate::terminal::Color;
+use crate::terminal::{self, Color};
+
+/// The meaning of a piece of text, which colours underline. The words must say it too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Style {
+    /// No colour.
+    Plain,
+    /// The name of a test, or a heading.
+    Strong,
+    /// A label or a remark.
+    Faint,
+    /// What is as it should be.
+    Good,
+    /// What is not.
+    Bad,
+    /// The message of a failure, or the end of a run that has failed.
+    Message,
+    /// The verdict that heads a failure.
+    Verdict,
+    /// A place in a file, or the progress of a run.
+    Place,
+    /// The percentage in V8's status line.
+    Percent,
+}
+
+impl Style {
+    /// Returns the parameters of the control sequence (SGR).
+    fn code(self) -> Option<&'static str> {
+        Some(match self {
+            Self::Plain => return None,
+            Self::Strong => "1",
+            Self::Faint => "2",
+            Self::Good => "32",
+            Self::Bad => "31",
+            Self::Message => "1;31",
+            Self::Verdict => "1;7;31",
+            Self::Place => "36",
+            Self::Percent => "34",
+        })
+    }
+}
 
 /// A writer of whole pieces of text to standard output or another writer. After the first error it writes nothing more:
 /// a reporter never fails a run. Such an error is reported once on standard error, except a broken pipe.
 pub struct Console {
     out: Box<dyn Write + Send>,
     color: bool,
+    /// Returns the width of the terminal, which may change at any time; `None` for a pipe or a file.
+    columns: fn() -> Option<usize>,
     /// Whether GitHub Actions reads the text.
     github: bool,
     broken: bool,
@@ -18,17 +60,27 @@ pub struct Console {
 impl Console {
     /// Creates a console on standard output.
     pub fn new(color: Color) -> Self {
-        Self::over(io::stdout(), color.is_on())
+        Self::on_stdout(color.is_on())
     }
 
     /// Creates a console on standard output, with colours also if it is no terminal (`-p color`).
     pub fn colored(color: Color) -> Self {
-        Self::over(io::stdout(), color.is_on_anywhere())
+        Self::on_stdout(color.is_on_anywhere())
     }
 
     /// Creates a console on standard output, always without colours.
     pub fn monochrome() -> Self {
-        Self::over(io::stdout(), false)
+        Self::on_stdout(false)
+    }
+
+    fn on_stdout(color: bool) -> Self {
+        Self::over(io::stdout(), color).with_columns(terminal::columns)
+    }
+
+    /// Returns the same console as a terminal whose width a function knows.
+    #[must_use]
+    pub fn with_columns(self, columns: fn() -> Option<usize>) -> Self {
+        Self { columns, ..self }
     }
 
     /// Creates a console over this writer, with or without colours.
@@ -36,6 +88,7 @@ impl Console {
         Self {
             out: Box::new(out),
             color,
+            columns: || None,
             github: is_in_github_actions(),
             broken: false,
         }
@@ -46,13 +99,31 @@ impl Console {
         self.color
     }
 
-    /// Returns `text` in this ANSI style (such as `1;31`) if colours are on, and otherwise unchanged.
-    pub fn styled(&self, style: &str, text: &str) -> String {
-        if self.color {
-            format!("\x1b[{style}m{text}\x1b[0m")
-        } else {
-            text.to_owned()
+    /// Returns the width of the terminal; `None` for a pipe or a file.
+    pub fn columns(&self) -> Option<usize> {
+        (self.columns)()
+    }
+
+    /// Returns `text` in this style if colours are on, and otherwise unchanged.
+    pub fn styled(&self, style: Style, text: &str) -> String {
+        match style.code() {
+            Some(code) if self.color => format!("\x1b[{code}m{text}\x1b[0m"),
+            _ => text.to_owned(),
         }
+    }
+
+    /// Returns a line behind `indent`, broken between words where the terminal ends. No word is broken, so that names can
+    /// be copied. In a pipe, the line stays whole for those who search it.
+    pub fn wrapped(&self, indent: &str, line: &str) -> String {
+        let options = textwrap::Options::new(self.columns().unwrap_or(usize::MAX))
+            .initial_indent(indent)
+            .subsequent_indent(indent)
+            .break_words(false)
+            .word_splitter(textwrap::WordSplitter::NoHyphenation);
+        if line.is_empty() {
+            return String::new();
+        }
+        textwrap::fill(line, options)
     }
 
     /// Writes `text` and a newline.

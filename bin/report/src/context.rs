@@ -10,8 +10,18 @@ use flotilla_os::ReadRoot;
 use flotilla_suites::Framework;
 
 use crate::compiled::{FailedFiles, kept_path};
-use crate::failure;
 use crate::record::{RunInfo, RunReader, ShardForm, os_string, text_of};
+
+/// How many failures get a [block](crate::Blocks).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BlockCount {
+    /// Only tests that could not run: the run writes the others to a list.
+    None,
+    /// A few, with the part of their output that adds something.
+    Few,
+    /// All, with their whole output.
+    All,
+}
 
 /// Of which tests the output is shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,6 +30,10 @@ pub struct ShownOutput {
     pub failed: bool,
     /// Of the others.
     pub passed: bool,
+    /// How many failures our own styles show.
+    pub blocks: BlockCount,
+    /// Whether a block has the engine's own command on a terminal too. In a pipe it always has.
+    pub command: bool,
 }
 
 impl Default for ShownOutput {
@@ -27,6 +41,8 @@ impl Default for ShownOutput {
         Self {
             failed: true,
             passed: false,
+            blocks: BlockCount::Few,
+            command: false,
         }
     }
 }
@@ -51,6 +67,10 @@ pub struct Context {
     pub again: Vec<OsString>,
     /// The variables with settings that belong before these words.
     pub again_env: BTreeMap<String, String>,
+    /// The shortest command that does the same where the run was started; empty if none is known.
+    pub test_command: String,
+    /// Whether the run updates the files of expected output.
+    pub updates_expected: bool,
     /// What chose the tests, apart from the shard: [`RunInfo::selection`].
     pub selection: String,
     /// The shard that the run executes, from 0, and the number of shards.
@@ -76,6 +96,8 @@ impl Context {
             failed_files: FailedFiles::default(),
             again: Vec::new(),
             again_env: BTreeMap::new(),
+            test_command: String::new(),
+            updates_expected: false,
             selection: String::new(),
             shard: (0, 1),
             framework: "",
@@ -92,6 +114,7 @@ impl Context {
             compiled_dir: self.kept.as_ref().map(text_of),
             again_argv: self.again.iter().map(text_of).collect(),
             again_env: self.again_env.clone(),
+            test_command: self.test_command.clone(),
             shard: (count > 1).then_some(ShardForm {
                 number: index + 1,
                 count,
@@ -125,6 +148,8 @@ impl Context {
             project: info.project.clone(),
             again: words(&info.again_argv),
             again_env: info.again_env.clone(),
+            test_command: info.test_command.clone(),
+            updates_expected: false,
             shard: info.shard.as_ref().map_or((0, 1), |shard| {
                 (shard.number.saturating_sub(1), shard.count)
             }),
@@ -141,6 +166,7 @@ impl Context {
             root: "/root-of-tree".into(),
             builtin: vec!["runner".into(), "shell".into()],
             again: vec!["runner".into()],
+            test_command: "runner".into(),
             shard: (0, 1),
             framework: "standard_runner",
             ..Self::default()
@@ -156,6 +182,9 @@ impl Context {
     pub fn selection_with_shard(&self) -> String {
         match self.shard {
             (_, 0 | 1) => self.selection.clone(),
+            (index, count) if self.selection == Self::ALL_TESTS => {
+                format!("shard {} of {count}", index + 1)
+            }
             (index, count) => format!("{} (shard {} of {count})", self.selection, index + 1),
         }
     }
@@ -219,15 +248,13 @@ pub enum Extent {
     Nothing,
 }
 
-/// The failures that were already reported. Clones share their content.
+/// The failures that V8's styles have already reported. Clones share their content.
 #[derive(Clone, Debug)]
 pub struct Reported {
     /// Whether each test runs several times.
     repeated: bool,
     /// The number of failures that are all reported in full.
     limit: usize,
-    /// After these, a failure is reported in full unless this many with its cause were.
-    per_cause: usize,
     state: Arc<Mutex<ReportedState>>,
 }
 
@@ -236,9 +263,6 @@ struct ReportedState {
     /// The test's id and outcome of each failure, if tests run several times.
     seen: BTreeSet<String>,
     count: usize,
-    /// The number of failures with each cause.
-    causes: BTreeMap<String, usize>,
-    has_left_out: bool,
 }
 
 impl Default for Reported {
@@ -255,17 +279,7 @@ impl Reported {
         Self {
             repeated,
             limit,
-            per_cause: 0,
             state: Arc::default(),
-        }
-    }
-
-    /// Lets failures above the limit be reported as long as fewer than `count` with the same cause were.
-    #[must_use]
-    pub fn with_per_cause(self, count: usize) -> Self {
-        Self {
-            per_cause: count,
-            ..self
         }
     }
 
@@ -285,14 +299,10 @@ impl Reported {
             return Extent::Nothing;
         }
         state.count = state.count.saturating_add(1);
-        let alike = state.causes.entry(failure::cause(report)).or_default();
-        *alike += 1;
-        if *alike <= self.per_cause || state.count <= self.limit {
-            Extent::Full
-        } else if std::mem::replace(&mut state.has_left_out, true) {
-            Extent::Nothing
-        } else {
-            Extent::FirstLeftOut
+        match state.count.checked_sub(self.limit) {
+            None | Some(0) => Extent::Full,
+            Some(1) => Extent::FirstLeftOut,
+            Some(_) => Extent::Nothing,
         }
     }
 }

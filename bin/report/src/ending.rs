@@ -4,22 +4,27 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 use std::sync::Arc;
+use std::time::Duration;
 
 use flotilla_messages::{
     Cases, Comparison, Event, EventKind, FlakyTest, PeerShare, Reporter, RunEnd, StopReason,
     Summary, TestName, TestReport, Warmth,
 };
 
-use crate::console::Console;
+use crate::console::{Console, Style};
+use crate::context::{BlockCount, Context};
 use crate::failed_tests::{FailedTests, joined};
-use crate::format::{bytes, counted, seconds};
+use crate::failure::seed_option;
+use crate::format::{bytes, clause, counted, seconds};
 use crate::printable::on_one_line;
 
 /// Maximum number of tests that are named in each list but that of failures.
 const MAX_NAMED: usize = 10;
 
-/// The option that gives all tests of a run their seed.
-const SEED_OPTION: &str = "--random-seed";
+/// The most blocks that are still in sight when a short run ends.
+const BLOCKS_IN_SIGHT: usize = 2;
+/// In a longer run, lines of progress may have pushed the blocks out of sight.
+const SHORT_RUN: Duration = Duration::from_secs(60);
 
 /// A reporter that prints the last lines of a run.
 pub struct Ending {
@@ -27,6 +32,10 @@ pub struct Ending {
     cases: Arc<dyn Cases>,
     /// The failed tests; `None` if failures are not listed.
     failed: Option<FailedTests>,
+    /// Whether it leaves out what blocks have said, and what is only of interest on request.
+    is_brief: bool,
+    /// Whether the failures have gone to a list of known ones.
+    writes_list: bool,
     /// How to run the failed tests again, if that is known.
     rerun: Option<Rerun>,
     skips: Skips,
@@ -55,6 +64,8 @@ pub struct Rerun {
     pub limit: Option<NonZeroU64>,
     /// The command without this limit.
     pub unlimited: String,
+    /// The command that opens the page of the run, if that is recorded.
+    pub page: Option<String>,
 }
 
 impl Rerun {
@@ -72,20 +83,23 @@ impl Rerun {
 }
 
 impl Ending {
-    /// Creates a reporter that writes to `console`. `cases` names the tests without a verdict. `lists_failures` is false
-    /// if another reporter sums failures up, because tests run several times. `rerun` tells how to run the failed
-    /// tests again.
+    /// Creates a reporter that writes to `console`. `cases` names the tests without a verdict. One that `is_brief` follows
+    /// one of our own styles. `rerun` tells how to run the failed tests again.
     pub fn new(
         console: Console,
         cases: Arc<dyn Cases>,
-        lists_failures: bool,
+        context: &Context,
+        is_brief: bool,
         rerun: Option<Rerun>,
     ) -> Self {
-        let failed = lists_failures.then(FailedTests::default);
+        // The failures of repeated tests are summed up by another reporter.
+        let failed = (!context.reported.is_repeated()).then(FailedTests::default);
         Self {
             console,
             cases,
             failed,
+            is_brief,
+            writes_list: context.shows.blocks == BlockCount::None,
             rerun,
             skips: Skips::default(),
             leaks: Vec::new(),
@@ -98,17 +112,16 @@ impl Ending {
     }
 
     fn end(&mut self, end: &RunEnd) {
-        let mut lines = self
-            .failed
-            .as_ref()
-            .map(FailedTests::lines)
-            .unwrap_or_default();
+        let mut lines = self.failures(end);
         let mut flaky: Vec<&FlakyTest> = end.flaky.iter().collect();
         flaky.sort_by(|a, b| a.name.cmp(&b.name));
         lines.extend(flaky.into_iter().map(flaky_line));
-        lines.extend(self.skips.lines());
+        let counts = &end.summary.counts;
+        if !self.is_brief || counts.skipped == counts.finished() {
+            lines.extend(self.skips.lines());
+        }
         lines.append(&mut self.leaks);
-        if let more @ 1.. = end.summary.counts.leaked.saturating_sub(MAX_NAMED as u64) {
+        if let more @ 1.. = counts.leaked.saturating_sub(MAX_NAMED as u64) {
             lines.push(format!("  ... and {more} more leaked"));
         }
         lines.append(&mut self.changed);
@@ -151,21 +164,55 @@ impl Ending {
         if let Some(word) = &self.name_part {
             last = format!("{last} [only names with '{}']", on_one_line(word));
         }
-        let style = if conclusion.is_passed() { "32" } else { "1;31" };
-        let last = self.console.styled(style, &last);
+        let style = if conclusion.is_passed() {
+            Style::Good
+        } else {
+            Style::Message
+        };
+        let last = self.console.styled(style, &self.console.wrapped("", &last));
         self.console.line(&last);
     }
 
-    /// Returns how to list all failed tests, if some were not named, and how to run them again.
-    fn again(&self, end: &RunEnd) -> Vec<String> {
+    /// Returns the causes of many failures, or a line for each of a few, unless their blocks are still in sight.
+    fn failures(&self, end: &RunEnd) -> Vec<String> {
         let Some(failed) = &self.failed else {
             return Vec::new();
         };
-        let Some(rerun) = &self.rerun else {
-            if !failed.is_grouped() {
+        let mut lines = if failed.are_many() {
+            failed.causes(&self.console)
+        } else if self.is_brief {
+            let headings = failed.headings(&self.console);
+            let are_in_sight = headings.len() <= BLOCKS_IN_SIGHT && end.summary.elapsed < SHORT_RUN;
+            if are_in_sight || self.writes_list || headings.is_empty() {
                 return Vec::new();
             }
-            return vec!["Use --json-report=FILE or --junit=FILE to get all failures.".into()];
+            headings
+        } else {
+            let tests = failed.iter();
+            return tests
+                .map(|(name, why)| format!("  {name}: {why}"))
+                .collect();
+        };
+        lines.push(String::new());
+        lines
+    }
+
+    /// Returns how to see all failed tests, if there are many, and how to run them again.
+    fn again(&self, end: &RunEnd) -> Vec<String> {
+        let Some(failed) = self.failed.as_ref().filter(|_| !self.writes_list) else {
+            return Vec::new();
+        };
+        let mut lines = Vec::new();
+        if failed.are_many() {
+            lines.push(
+                match self.rerun.as_ref().and_then(|rerun| rerun.page.as_ref()) {
+                    Some(page) => format!("See all in the browser: {page}"),
+                    None => "--html=FILE writes a page with all failures.".into(),
+                },
+            );
+        }
+        let Some(rerun) = &self.rerun else {
+            return lines;
         };
         let tests = match (failed.count(), end.flaky.len()) {
             (0, 0) => return Vec::new(),
@@ -178,15 +225,7 @@ impl Ending {
             (failed, flaky) => format!("the {} failed and flaky tests", failed + flaky),
         };
         let command = rerun.command_for(failed.count());
-        let mut lines = Vec::new();
-        if failed.is_grouped() {
-            lines.push(format!("List {tests}: {command} --list"));
-        }
-        // The next run would draw another seed, with which the tests may pass.
-        let seed = match failed.seed() {
-            Some(seed) if !command.contains(SEED_OPTION) => format!(" {SEED_OPTION}={seed}"),
-            _ => String::new(),
-        };
+        let seed = clause(" ", seed_option(command, failed.seed()), "");
         lines.push(format!("Rerun {tests}: {command}{seed}"));
         lines
     }
@@ -300,52 +339,55 @@ fn flaky_line(test: &FlakyTest) -> String {
     format!("  {}: flaky: {}", test.name, joined(attempts))
 }
 
-/// Formats `163 tests: 160 passed, 3 failed as expected, 9 skipped (0.47 s)`. The numbers before `skipped` add up to the
-/// first one.
+/// Formats `172 tests: 160 passed (40 cached), 3 known failures, 9 skipped (0.47 s)`. The numbers outside brackets add up
+/// to the first one.
 pub fn summary_line(summary: &Summary) -> String {
     let counts = &summary.counts;
-    let kinds: Vec<String> = [(counts.crashed, "crashed"), (counts.timed_out, "timed out")]
-        .into_iter()
-        .filter(|(count, _)| *count > 0)
-        .map(|(count, kind)| format!("{count} {kind}"))
-        .collect();
-    let failed = if kinds.is_empty() {
-        "failed".into()
-    } else {
-        format!("failed ({})", kinds.join(", "))
+    let of_these = |kinds: &[(u64, &str)]| match nonzero(kinds).join(", ") {
+        text if text.is_empty() => text,
+        text => format!(" ({text})"),
     };
-    let mut parts: Vec<String> = [
-        (counts.passed(), "passed"),
-        (counts.failed(), &failed),
+    let passed = of_these(&[(counts.cached, "cached"), (counts.warm, "warm")]);
+    let failed = of_these(&[(counts.crashed, "crashed"), (counts.timed_out, "timed out")]);
+    let known = counts.failed_as_expected;
+    let mut parts = nonzero(&[
+        (counts.passed(), &format!("passed{passed}")),
+        (counts.failed(), &format!("failed{failed}")),
         (counts.passed_unexpectedly, "passed unexpectedly"),
         (counts.flaky, "flaky"),
-        (counts.failed_as_expected, "failed as expected"),
+        (
+            known,
+            if known == 1 {
+                "known failure"
+            } else {
+                "known failures"
+            },
+        ),
         (summary.skipped, "skipped"),
-        (counts.cached, "cached"),
-        (counts.warm, "warm"),
-        (counts.leaked, "leaked"),
-    ]
-    .into_iter()
-    .filter(|(count, _)| *count > 0)
-    .map(|(count, what)| format!("{count} {what}"))
-    .collect();
+    ]);
     parts.extend(summary.not_run_text());
-    // Tests that skipped themselves count only if there are no others.
-    let ran = match counts.finished().saturating_sub(counts.skipped) {
-        0 => counts.finished(),
-        tested => tested,
-    };
-    let ran = match ran {
+
+    // The tests that skipped themselves are among the finished ones and among the skipped ones.
+    let all = counts.finished().saturating_sub(counts.skipped) + summary.skipped + summary.not_run;
+    let mut line = match counts.finished() {
         0 if summary.is_partial() => "No test finished".to_owned(),
         0 => "No tests ran".to_owned(),
-        count => counted(count, "test"),
+        _ => counted(all, "test"),
     };
-    let parts = if parts.is_empty() {
-        String::new()
-    } else {
-        format!(": {}", parts.join(", "))
-    };
-    format!("{ran}{parts} ({})", seconds(summary.elapsed))
+    if !parts.is_empty() {
+        line.push_str(&format!(": {}", parts.join(", ")));
+    }
+    if counts.leaked > 0 {
+        line.push_str(&format!("; {} leaked", counts.leaked));
+    }
+    format!("{line} ({})", seconds(summary.elapsed))
+}
+
+/// Formats each count that is not zero, with its words.
+fn nonzero(counts: &[(u64, &str)]) -> Vec<String> {
+    let some = counts.iter().filter(|(count, _)| *count > 0);
+    some.map(|(count, what)| format!("{count} {what}"))
+        .collect()
 }
 
 /// More peers than this with the same fate share a line.
@@ -453,13 +495,11 @@ impl Skips {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use flotilla_messages::{Counts, StopReason, Summary};
 
     use super::*;
 
-    /// A run of 163 tests, of which 3 failed as expected.
+    /// A run of 163 tests, of which 3 are known failures.
     fn green() -> Summary {
         Summary {
             counts: Counts {
@@ -484,6 +524,7 @@ mod tests {
             is_exact: true,
             limit: NonZeroU64::new(limit),
             unlimited: "unlimited".into(),
+            page: None,
         };
         for (limit, failed, expected) in [
             (100, 99, "limited"),
@@ -531,23 +572,6 @@ mod tests {
         );
     }
 
-    /// A run of 163 tests, of which 3 failed as expected.
-    fn passed_run() -> Summary {
-        Summary {
-            counts: Counts {
-                expected: 163,
-                failed_as_expected: 3,
-                ..Counts::default()
-            },
-            skipped: 9,
-            not_run: 0,
-            listing_complete: true,
-            stopped: None,
-            elapsed: Duration::from_millis(470),
-            timeout_fails: true,
-        }
-    }
-
     /// Regression: the total timeout hid it, and in a V8 tree the run was green.
     #[test]
     fn an_infrastructure_error_counts_whatever_ends_the_run() {
@@ -565,10 +589,10 @@ mod tests {
 
     #[test]
     fn the_summary_has_every_count_that_is_not_zero() {
-        let mut summary = passed_run();
+        let mut summary = green();
         assert_eq!(
             summary_line(&summary),
-            "163 tests: 160 passed, 3 failed as expected, 9 skipped (0.47 s)"
+            "172 tests: 160 passed, 3 known failures, 9 skipped (0.47 s)"
         );
         let unexpected = Counts {
             unexpected: 5,
@@ -583,8 +607,8 @@ mod tests {
         };
         assert_eq!(
             summary_line(&summary),
-            "168 tests: 156 passed, 3 failed (1 crashed, 1 timed out), 2 passed unexpectedly, 4 flaky, \
-             3 failed as expected, 9 skipped (0.47 s)"
+            "177 tests: 156 passed, 3 failed (1 crashed, 1 timed out), 2 passed unexpectedly, 4 flaky, \
+             3 known failures, 9 skipped (0.47 s)"
         );
     }
 
@@ -631,7 +655,7 @@ mod tests {
         };
         assert_eq!(
             of(StopReason::TooManyFailures(100), 3867, true),
-            "133 tests: 33 passed, 100 failed, 3867 not run (stopped after 100 failures: --max-fail) \
+            "4000 tests: 33 passed, 100 failed, 3867 not run (stopped after 100 failures: --max-fail) \
              (0.47 s)"
         );
         assert!(of(StopReason::Terminated, 7, false).contains("7 or more not run (terminated)"));

@@ -1,20 +1,25 @@
-//! The failed tests of a run, as its end lists them: one by one, or in groups if there are many.
+//! The failed tests of a run, as its end lists them: one by one, or by their causes if there are many.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::path::Path;
 
+use flotilla_messages::name::typed;
 use flotilla_messages::{Outcome, Place, TestName, TestReport};
+use flotilla_suites::TEST262;
 
+use crate::blocks::MAX_BLOCKS;
+use crate::console::{Console, Style};
 use crate::failure;
-use crate::format::{clause, counted};
+use crate::format::{counted, shortened};
 
-/// The maximum number of failures that are listed one by one.
+/// The most files that are all named below their causes.
 const MAX_LISTED: usize = 20;
-/// The maximum number of groups.
-const MAX_GROUPS: usize = 10;
-/// The number of tests that are named of each group.
-const MAX_NAMED: usize = 3;
+/// The most causes that are named if there are more files.
+const MAX_CAUSES: usize = 8;
+/// The number of files that are named of each of these causes.
+const MAX_EXAMPLES: usize = 2;
+/// The most columns of a cause.
+const MAX_CAUSE_COLUMNS: usize = 150;
 
 /// The tests whose outcome was not expected, with the reason of each.
 #[derive(Debug, Default)]
@@ -22,6 +27,7 @@ pub struct FailedTests(BTreeMap<TestName, FailedTest>);
 
 #[derive(Debug)]
 struct FailedTest {
+    verdict: &'static str,
     /// The outcome and the reason, on one line.
     summary: String,
     /// What the failure has in common with the others of its group.
@@ -47,6 +53,7 @@ impl FailedTests {
         self.0.insert(
             report.name.clone(),
             FailedTest {
+                verdict: report.verdict().as_str(),
                 summary: format!("{}{all}", failure::summary(report)),
                 cause: failure::cause(report),
                 seed: report.case.as_ref().and_then(|case| case.random_seed),
@@ -71,76 +78,107 @@ impl FailedTests {
             .map(|(name, test)| (name, test.summary.as_str()))
     }
 
-    /// Returns whether [`Self::lines`] leaves tests out.
-    pub fn is_grouped(&self) -> bool {
-        self.count() > MAX_LISTED
+    /// Returns the names of the tests by their file, verdict and reason: those that would share a block.
+    fn alike(&self) -> BTreeMap<(String, &'static str, &str), Vec<TestName>> {
+        let mut groups: BTreeMap<_, Vec<TestName>> = BTreeMap::new();
+        for (name, test) in &self.0 {
+            let key = (name.path(), test.verdict, test.summary.as_str());
+            groups.entry(key).or_default().push(name.clone());
+        }
+        groups
     }
 
-    /// Returns a line for each test, or for each group of tests that failed for the same reason.
-    pub fn lines(&self) -> Vec<String> {
-        if !self.is_grouped() {
-            return self
-                .iter()
-                .map(|(name, why)| format!("  {name}: {why}"))
-                .collect();
-        }
-        let mut groups: BTreeMap<&str, Vec<(&TestName, &str)>> = BTreeMap::new();
+    /// Whether there are too many failures to show each.
+    pub fn are_many(&self) -> bool {
+        self.alike().len() > MAX_BLOCKS
+    }
+
+    /// Returns the heading of each block.
+    pub fn headings(&self, console: &Console) -> Vec<String> {
+        let groups = self.alike().into_iter();
+        groups
+            .map(|((_, verdict, _), names)| heading(verdict, &names, console))
+            .collect()
+    }
+
+    /// Returns the causes, the largest first, each with its count and some of its files.
+    pub fn causes(&self, console: &Console) -> Vec<String> {
+        let mut causes: BTreeMap<&str, Vec<String>> = BTreeMap::new();
         for (name, test) in &self.0 {
-            groups
-                .entry(&test.cause)
-                .or_default()
-                .push((name, &test.summary));
+            causes.entry(&test.cause).or_default().push(name.path());
         }
-        let mut groups = Vec::from_iter(groups);
-        groups.sort_by_key(|(_, tests)| Reverse(tests.len()));
-        let (listed, others) = groups.split_at(groups.len().min(MAX_GROUPS));
-        let mut lines: Vec<String> = listed
-            .iter()
-            .flat_map(|(cause, tests)| group_lines(cause, tests))
-            .collect();
-        if let more @ 1.. = others.iter().map(|(_, tests)| tests.len()).sum::<usize>() {
+        let mut causes = Vec::from_iter(causes);
+        causes.sort_by_key(|(_, paths)| Reverse(paths.len()));
+        let mut files = Vec::from_iter(self.0.keys().map(TestName::path));
+        files.dedup();
+        let title = format!(
+            "{} in {}, with {}:",
+            counted(self.count(), "failure"),
+            counted(files.len(), "file"),
+            counted(causes.len(), "cause")
+        );
+        let (max_causes, max_examples) = match files.len() {
+            ..=MAX_LISTED => (MAX_LISTED, MAX_LISTED),
+            _ => (MAX_CAUSES, MAX_EXAMPLES),
+        };
+        let others = causes.split_off(causes.len().min(max_causes));
+
+        // The counts are a column, and everything else begins behind it.
+        let width = self.count().to_string().len() + 2;
+        let indent = " ".repeat(width + 2);
+        let mut lines = vec![console.styled(Style::Strong, &title)];
+        for (cause, mut paths) in causes {
+            let cause = shortened(
+                cause.strip_prefix("FAIL: ").unwrap_or(cause),
+                MAX_CAUSE_COLUMNS,
+            );
+            let cause = console.wrapped(&indent, &cause);
+            let cause = console.styled(Style::Bad, cause.trim_start());
+            lines.push(format!("{:width$}  {cause}", paths.len()));
+            paths.dedup();
+            if paths.len() > max_examples {
+                // Any files will do, and short names fit a line.
+                paths.sort_by_key(String::len);
+            }
+            for path in paths.iter().take(max_examples) {
+                lines.push(format!("{indent}  {}", typed(path)));
+            }
+        }
+        if let more @ 1.. = others.iter().map(|(_, paths)| paths.len()).sum::<usize>() {
             lines.push(format!(
-                "  ... and {more} more, for {}",
-                counted(others.len(), "other reason")
+                "{more:width$}  with {}",
+                counted(others.len(), "other cause")
             ));
         }
         lines
     }
 }
 
-/// Returns the lines of the tests with one cause, given their names and summaries.
-fn group_lines(cause: &str, tests: &[(&TestName, &str)]) -> Vec<String> {
-    if let [(name, summary)] = tests {
-        return vec![format!("  {name}: {summary}")];
-    }
-    let directory = common_directory(tests.iter().map(|(name, _)| name.path()));
-    let mut lines = vec![format!(
-        "  {} tests{}: {cause}",
-        tests.len(),
-        clause(" in ", directory, "")
-    )];
-    lines.extend(
-        tests
-            .iter()
-            .take(MAX_NAMED)
-            .map(|(name, _)| format!("    {name}")),
-    );
-    if let more @ 1.. = tests.len().saturating_sub(MAX_NAMED) {
-        lines.push(format!("    ... and {more} more"));
-    }
-    lines
+/// Formats the verdict and the name of tests of one file: `FAIL  test262/a [sloppy, strict]`. A single test has the name
+/// that selects it.
+pub fn heading(verdict: &str, names: &[TestName], console: &Console) -> String {
+    let (name, labels) = match names {
+        [] => return String::new(),
+        [only] => (only.to_string(), String::new()),
+        [first, ..] => {
+            let labels = Vec::from_iter(names.iter().map(label)).join(", ");
+            (typed(&first.path()).into_owned(), format!(" [{labels}]"))
+        }
+    };
+    let verdict = console.styled(Style::Verdict, verdict);
+    format!(
+        "{verdict}  {}{labels}",
+        console.styled(Style::Strong, &name)
+    )
 }
 
-/// Returns the deepest directory that has all these paths, if there is one.
-fn common_directory(mut paths: impl Iterator<Item = String>) -> Option<String> {
-    let first = paths.next()?;
-    let (mut directory, _) = first.rsplit_once('/')?;
-    for path in paths {
-        while !Path::new(&path).starts_with(directory) {
-            directory = directory.rsplit_once('/')?.0;
-        }
+/// Returns the words that tell a test from the others of its file.
+fn label(name: &TestName) -> String {
+    match (name.variant.as_str(), &name.detail) {
+        ("default", Some(detail)) => detail.clone(),
+        ("default", None) if name.suite == TEST262 => "sloppy".into(),
+        _ => name.variant_and_detail(),
     }
-    Some(directory.to_owned())
 }
 
 /// Formats the outcomes of attempts: `FAIL on 10.0.0.7, then PASS`.
@@ -169,18 +207,13 @@ mod tests {
         failed
     }
 
-    #[test]
-    fn a_few_failures_are_listed_one_by_one() {
-        let tests = failed((0..MAX_LISTED).map(|n| (format!("{n:02}"), "no".into())));
-        let lines = tests.lines();
-        assert_eq!(
-            (lines.len(), lines[1].as_str()),
-            (MAX_LISTED, "  s/01 (default): FAIL: no")
-        );
+    fn causes(tests: impl IntoIterator<Item = (String, String)>) -> String {
+        let console = Console::over(std::io::sink(), false).with_columns(|| Some(40));
+        failed(tests).causes(&console).join("\n")
     }
 
     #[test]
-    fn many_failures_are_grouped_by_their_cause() {
+    fn the_largest_causes_come_first_with_two_files_each() {
         let area = |area: u32, count: u32, why: &'static str| {
             (0..count).map(move |n| {
                 (
@@ -189,47 +222,24 @@ mod tests {
                 )
             })
         };
-        let tests = area(1, 2000, "ended with exit code 1")
+        let tests = area(1, 900, r##"line # of stdout is "a\"#", expected "b""##)
             .chain(area(
                 2,
-                900,
-                r##"line # of stdout is "a\"#", expected "b""##,
+                2000,
+                "test/#.js:#: uncaught ReferenceError: Temporal is not defined",
             ))
             .chain(area(3, 1, "ended by signal 11"));
-        let lines = failed(tests).lines();
-        let expected = [
-            "  2000 tests in s/area1: FAIL: ended with exit code 1",
-            "    s/area1/0000 (default)",
-            "    s/area1/0001 (default)",
-            "    s/area1/0002 (default)",
-            "    ... and 1997 more",
-            r#"  900 tests in s/area2: FAIL: line N of stdout is "...", expected "...""#,
-        ];
-        assert_eq!(lines[..6], expected);
-        assert_eq!(
-            lines[10],
-            "  s/area3/0000 (default): FAIL: ended by signal 11"
-        );
-        assert_eq!(lines.len(), 11);
+        insta::assert_snapshot!(causes(tests));
     }
 
     #[test]
-    fn a_group_has_the_directory_that_its_tests_share_and_rare_causes_are_counted() {
-        let one_cause = |n| {
-            (
-                format!("a/b/d{}/{n}", n % 50),
-                format!("test/{n}.js:{n}: ReferenceError: Temporal is not defined"),
-            )
-        };
+    fn rare_causes_are_counted_unless_all_files_can_be_named() {
+        let tests = |count| (0..count).map(|n| (format!("{n}"), format!("f{n} is no function")));
+        assert!(causes(tests(60)).ends_with("\n  52  with 52 other causes"));
         assert_eq!(
-            failed((0..600).map(one_cause)).lines()[0],
-            "  600 tests in s/a/b: FAIL: ReferenceError: Temporal is not defined"
+            causes(tests(MAX_LISTED)).lines().count(),
+            1 + 2 * MAX_LISTED
         );
-        let lines =
-            failed((0..60).map(|n| (n.to_string(), format!("f{n} is no function")))).lines();
-        assert_eq!(
-            lines[MAX_GROUPS..],
-            ["  ... and 50 more, for 50 other reasons"]
-        );
+        assert!(!failed(tests(MAX_BLOCKS)).are_many() && failed(tests(MAX_BLOCKS + 1)).are_many());
     }
 }

@@ -1,12 +1,12 @@
-//! The full report of a test: name, outcomes, reason, streams, difference, command.
+//! The words for a failure that all reports share, and its full report in the form of V8's runner.
 
 use std::borrow::Cow;
 
 use flotilla_messages::confinement::{PEERS_CONFINE, denial};
 use flotilla_messages::outcome::cut_note;
-use flotilla_messages::{Captured, Event, EventKind, Exit, Outcome, TestReport, shell_words};
+use flotilla_messages::{Captured, Exit, Outcome, TestReport, shell_words};
 
-use crate::console::Console;
+use crate::console::{Console, Style};
 use crate::context::{Context, Extent};
 use crate::format::{clause, seconds};
 use crate::printable::printable;
@@ -27,19 +27,6 @@ pub fn block(report: &TestReport, context: &Context, console: &Console) -> Vec<u
         context,
         console,
     )
-}
-
-/// Returns what is shown of an event's test followed by an empty line, for styles that show tests between other lines.
-pub fn paragraph(event: &Event, context: &Context, console: &Console) -> Option<Vec<u8>> {
-    let mut block = match &event.kind {
-        EventKind::Finished(report) => {
-            Some(block(report, context, console)).filter(|block| !block.is_empty())?
-        }
-        EventKind::Rerun(report) => rerun(report, context, console),
-        _ => return None,
-    };
-    block.push(b'\n');
-    Some(block)
 }
 
 /// Returns the report of an unexpected attempt whose test will run again.
@@ -94,21 +81,21 @@ fn output_of_passed(report: &TestReport, context: &Context, console: &Console) -
     let streams = if context.shows.passed {
         streams(report, console)
     } else {
-        Vec::new()
+        String::new()
     };
     if streams.is_empty() {
         return Vec::new();
     }
     let head = console.styled(
-        "1",
+        Style::Strong,
         &format!("=== {}: {} ===", report.name, report.verdict()),
     );
-    [head.as_bytes(), b"\n", &streams].concat()
+    [head.as_bytes(), b"\n", streams.as_bytes()].concat()
 }
 
 /// Returns both streams, each below its name; empty if the test printed nothing.
-fn streams(report: &TestReport, console: &Console) -> Vec<u8> {
-    let mut out = Vec::new();
+pub fn streams(report: &TestReport, console: &Console) -> String {
+    let mut out = String::new();
     let Some(output) = &report.output else {
         return out;
     };
@@ -120,7 +107,7 @@ fn streams(report: &TestReport, console: &Console) -> Vec<u8> {
                 ""
             };
             let text = shown_stream(captured, console.color());
-            out.extend(format!("--- {name}{cut} ---\n{text}\n").into_bytes());
+            out.push_str(&format!("--- {name}{cut} ---\n{text}\n"));
         }
     }
     out
@@ -132,9 +119,14 @@ fn headed(head: &str, report: &TestReport, context: &Context, console: &Console)
         Extent::FirstLeftOut => return format!("{LEFT_OUT}\n").into_bytes(),
         Extent::Nothing => return Vec::new(),
     }
-    let mut out = format!("{}\n{}\n", console.styled("1", head), expectation(report)).into_bytes();
+    let mut out = format!(
+        "{}\n{}\n",
+        console.styled(Style::Strong, head),
+        expectation(report)
+    )
+    .into_bytes();
     if context.shows.failed {
-        out.extend(streams(report, console));
+        out.extend(streams(report, console).bytes());
     }
     if let Some(stacks) = stacks(report, context) {
         out.extend(format!("--- stacks ---\n{stacks}\n").into_bytes());
@@ -163,7 +155,7 @@ fn headed(head: &str, report: &TestReport, context: &Context, console: &Console)
         // Editors follow a place only at the start of a line.
         line(reason.to_string().as_bytes());
     }
-    line(console.styled("1;31", &closing(report)).as_bytes());
+    line(console.styled(Style::Message, &closing(report)).as_bytes());
     out
 }
 
@@ -210,8 +202,8 @@ fn difference_lines(difference: &str, console: &Console) -> Vec<String> {
     let all: Vec<&str> = difference.lines().skip(1).collect();
     let (names, body) = all.split_at(all.len().min(2));
     let colored = |line: &&str| match line.chars().next() {
-        Some('-') => console.styled("31", line),
-        Some('+') => console.styled("32", line),
+        Some('-') => console.styled(Style::Bad, line),
+        Some('+') => console.styled(Style::Good, line),
         _ => (*line).to_owned(),
     };
     let mut lines = vec!["--- difference ---".to_owned()];
@@ -267,8 +259,22 @@ pub fn summary(report: &TestReport) -> String {
 /// Returns what failures of one group have in common: the outcome, and the [cause](flotilla_messages::Reason::cause).
 pub fn cause(report: &TestReport) -> String {
     let compared = clause(" (", report.comparison(), ")");
-    let cause = clause(": ", report.reason().map(|reason| reason.cause()), "");
+    let cause = report.reason().map(|reason| reason.cause());
+    let cause = clause(": ", cause.as_deref().map(without_uncaught), "");
     format!("{}{compared}{cause}", report.verdict())
+}
+
+/// Returns an error without the word by which the judge of test262 says that it has ended the test.
+pub fn without_uncaught(message: &str) -> &str {
+    message.strip_prefix("uncaught ").unwrap_or(message)
+}
+
+/// Returns the option that gives a command the seed of a failed test, unless it has one. Otherwise it would draw another
+/// seed, with which the test may pass.
+pub fn seed_option(command: &str, seed: Option<i64>) -> Option<String> {
+    const OPTION: &str = "--random-seed";
+    let seed = seed.filter(|_| !command.contains(OPTION))?;
+    Some(format!("{OPTION}={seed}"))
 }
 
 /// Returns the outcomes as status files name them, joined by "or".

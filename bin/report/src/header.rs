@@ -13,29 +13,37 @@ const MAX_DETECTED: usize = 4;
 pub struct Header {
     console: Console,
     quiet: bool,
+    is_brief: bool,
 }
 
 impl Header {
     /// Creates a reporter that writes to `console`. A `quiet` one leaves out the builds, and keeps what options ask for.
-    pub fn new(console: Console, quiet: bool) -> Self {
-        Self { console, quiet }
+    /// One that `is_brief` has one line for each build.
+    pub fn new(console: Console, quiet: bool, is_brief: bool) -> Self {
+        Self {
+            console,
+            quiet,
+            is_brief,
+        }
     }
 }
 
 impl Reporter for Header {
     fn event(&mut self, event: &Event) {
         if let EventKind::RunStarted(header) = &event.kind {
-            for line in lines(header, self.quiet).iter() {
+            for line in lines(header, self.quiet, self.is_brief).iter() {
                 self.console.line(line);
             }
         }
     }
 }
 
-fn lines(header: &RunHeader, quiet: bool) -> Vec<String> {
-    let mut lines = Vec::from_iter(header.name_part.as_deref().map(name_part));
+fn lines(header: &RunHeader, quiet: bool, is_brief: bool) -> Vec<String> {
+    let mut lines = Vec::new();
     if !quiet {
-        lines.extend(header.builds.iter().flat_map(build));
+        for one in &header.builds {
+            lines.extend(build(one, is_brief));
+        }
     }
     lines.extend(header.rounds.map(rounds));
     lines.extend(header.shuffle.map(random_order));
@@ -57,9 +65,11 @@ pub fn overview(header: &RunHeader) -> Vec<String> {
 
 /// Formats where the build was found, and then `Running tests for x64.release with out/build/d8; variants: default`. Where
 /// architecture and mode mean nothing, neither do variants, unless some were chosen.
-fn build(build: &BuildHeader) -> Vec<String> {
+fn build(build: &BuildHeader, is_brief: bool) -> Vec<String> {
     let mut lines = Vec::new();
-    if let Some(dir) = &build.build_dir {
+    if let Some(dir) = &build.build_dir
+        && (!is_brief || build.rules.is_some())
+    {
         let detected = match build.detected.as_slice() {
             [] => String::new(),
             // The options that ask for the rules ask for details.
@@ -136,11 +146,14 @@ mod tests {
             variants: vec!["default".into()],
             ..BuildHeader::default()
         };
-        assert_eq!(build(&plain), ["Running tests with sh"]);
+        assert_eq!(build(&plain, true), ["Running tests with sh"]);
         let chosen = BuildHeader {
             variants: vec!["fast".into()],
             ..plain
         };
-        assert_eq!(build(&chosen), ["Running tests with sh; variants: fast"]);
+        assert_eq!(
+            build(&chosen, true),
+            ["Running tests with sh; variants: fast"]
+        );
     }
 }

@@ -7,7 +7,7 @@
 //! # A tour
 //!
 //! - A run has one *style* of progress (`-p`): [`Bar`] on a terminal, [`Plain`] elsewhere, or one of V8's and Node's.
-//!   [`Header`] and [`Ending`] print the first and the last lines in every style. They all write to a [`Console`].
+//!   The first two show failures as [`Blocks`]. [`Header`] and [`Ending`] print the first and the last lines in every style. They all write to a [`Console`].
 //! - [`Json`], [`Junit`] and the other reports for programs take their files from [`ReportFiles`], which checks them
 //!   before the run and knows afterwards whether all were written.
 //! - [`record`] turns events into the lines of an event log, keeps logs as records, and turns them into events again.
@@ -25,6 +25,7 @@
 #[macro_use]
 pub mod printable;
 
+mod blocks;
 mod choices;
 mod compiled;
 mod conformance;
@@ -50,11 +51,12 @@ mod tests;
 mod timeline;
 pub mod why;
 
+pub use blocks::{Blocks, Novelty};
 pub use choices::{ProgressStyle, ShowOutput};
 pub use compiled::{FailedFiles, Keep};
 pub use conformance::{Conformance, Scorer};
-pub use console::Console;
-pub use context::{Context, Reported, ShownOutput};
+pub use console::{Console, Style};
+pub use context::{BlockCount, Context, Reported, ShownOutput};
 pub use echo::{Commands, PassOn, WithoutOutput};
 pub use ending::{Ending, Rerun, summary_line};
 pub use files::expectations::{Expectations, OldList};

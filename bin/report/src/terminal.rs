@@ -53,6 +53,11 @@ pub fn is_capable() -> bool {
     io::stdout().is_terminal() && !is_dumb()
 }
 
+/// Returns the width of standard output, if that is a terminal.
+pub fn columns() -> Option<usize> {
+    io::stdout().is_terminal().then(|| size().0)
+}
+
 /// Returns true if TERM says that the terminal understands no control sequences, or says nothing.
 fn is_dumb() -> bool {
     std::env::var_os("TERM").is_none_or(|name| name.is_empty() || name == "dumb")

@@ -28,13 +28,13 @@ TESTS can be
   'webkit/fast/*', '*array*'     a glob
   array-sort                     alone: the tests whose names contain this
   d8_default                     a group of suites that the tree defines
-  test/mjsunit/array-sort.js     the path of a test or directory, also in a checkout of test262
+  test/mjsunit/array-sort.js     a file or a directory, also of test262
   ./build/unit_tests             a GoogleTest binary
-  fs, 'parallel/test-(fs|os)-*'  in Node.js: a subsystem, or regular expressions
+  fs, 'parallel/test-(fs|os)-*'  in Node.js: a subsystem, or a pattern
 
 Without TESTS, the group 'default' runs, or every suite if the tree has no groups.
 
-'runner --help' lists the subcommands. If the tree has a suite with the name of one,
+'runner --help' lists the subcommands. If the tree has a suite with the name of one, \
 'runner --subcommand NAME' is the subcommand, and 'runner -- NAME' runs the suite.
 
 Exit codes:
@@ -43,7 +43,7 @@ Exit codes:
   2  no tests, or an invalid option
   3  interrupted
   4  terminated
-  5  internal error, unreadable tree, changed engine, or a report that could not be written";
+  5  internal error, unreadable tree, changed engine, or an unwritable report";
 
 /// Hides an option unless it has one of these headings.
 pub fn shown_under(arg: Arg, headings: &[&str]) -> Arg {

@@ -54,7 +54,7 @@ options! {
         name = "runner",
         version = manual::version(),
         override_usage = "runner [OPTIONS] [TESTS]...\n       runner COMMAND ...",
-        max_term_width = 110,
+        max_term_width = 80,
         args_override_self = true,
         // As Python's optparse does, which V8 uses.
         infer_long_args = true,

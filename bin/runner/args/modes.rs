@@ -27,11 +27,10 @@ options! {
         [harmless] #[arg(long, value_name = "N")]
         pub random_seed_stress_count: Option<u32>,
         /// Update expected files that differ from what their tests print, and create missing ones.
-        [path] #[arg(long, visible_alias = "regenerate-expected-files")]
+        [path] #[arg(short, long, visible_alias = "regenerate-expected-files")]
         pub update: bool,
 
         /// Run one test at a time, on this machine, and print its output as it arrives. Verdicts do not change.
-        /// Prints a line per test, unless --progress is given.
         [harmless]
         #[arg(long, alias = "nocapture", conflicts_with_all = ["network", "peer", "local_jobs"], help_heading = heading::OUTPUT)]
         pub no_capture: bool,
@@ -56,7 +55,7 @@ options! {
         pub until_fail: bool,
 
         /// Stop the run at the first unexpected outcome: same as --max-fail=1.
-        [harmless] #[arg(long, conflicts_with = "max_fail", help_heading = "Execution")]
+        [harmless] #[arg(long, alias = "bail", conflicts_with = "max_fail", help_heading = "Execution")]
         pub fail_fast: bool,
 
         /// Run only the tests that failed, were flaky or did not run last time in this configuration, or in RUN (see
@@ -66,9 +65,9 @@ options! {
         pub rerun_failed: Option<Option<RunRef>>,
 
         /// Run again whenever the engine, a test, its expected file or a setting has changed, or there is a new test,
-        /// until Ctrl-C is pressed.
+        /// until q or Ctrl-C is pressed.
         [harmless]
-        #[arg(long, conflicts_with_all = ["list", "list_format", "cat", "until_fail", "debugger"], help_heading = heading::REPEATS)]
+        #[arg(short, long, conflicts_with_all = ["list", "list_format", "cat", "until_fail", "debugger"], help_heading = heading::REPEATS)]
         pub watch: bool,
 
         /// The change whose related tests should start first with --order=likely: a revision to compare the working

@@ -280,15 +280,15 @@ options! {
         pub progress: Option<ProgressStyle>,
 
         /// Print no header and, unless --progress is given, no progress: only failures and the summary.
-        [harmless, clears "no-quiet"] #[arg(long, overrides_with = "no_quiet", help_heading = heading::OUTPUT)]
+        [harmless, clears "no-quiet"] #[arg(short, long, overrides_with = "no_quiet", help_heading = heading::OUTPUT)]
         pub quiet: bool,
 
         /// Print the usual output, even if an environment variable is set that makes the runner of V8 15.6 quiet.
         [harmless, clears "quiet"] #[arg(long, help_heading = heading::OUTPUT)]
         pub no_quiet: bool,
 
-        /// Which tests' output to show. Without this option, only the first 30 failures and three of each cause are
-        /// shown in full [default: failed].
+        /// Which tests' whole output to show. Without this option, at most ten failures are shown, each with the part of
+        /// its output that adds something.
         [harmless] #[arg(long, value_name = "failed|all|passed|none", help_heading = heading::OUTPUT)]
         pub show_output: Option<ShowOutput>,
 

@@ -90,7 +90,7 @@ fn only(cases: &dyn Cases, request: &Request, debugger: &str) -> Result<CaseId, 
     if more > 0 {
         text.push_str(&format!("\n  ... and {more} more"));
     }
-    let command = request.test_command(&names[0], &["--debugger", debugger]);
+    let command = request.test_command(&[&names[0], "--debugger", debugger]);
     Err(DebuggerError::Selection(format!(
         "{text}\nSelect one by its name: {command}"
     )))

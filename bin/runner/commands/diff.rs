@@ -18,15 +18,15 @@ options! {
     #[command(
         name = "runner diff",
         bin_name = "runner diff",
-        max_term_width = 110,
+        max_term_width = 80,
         after_help = "Tests are compared by their actual outcomes: XFAIL is an expected failure, XPASS an unexpected pass. A new or \
                       changed expectation alone is not a failure.\n\n\
                       Files of V8's own runner contain only tests that failed. Notes in the output name such gaps.\n\n\
                       Exit codes:\n  \
                       0  no newly failing tests\n  \
-                      1  a test fails that passed before, or that did not run before and is not expected to fail\n  \
+                      1  a test fails that passed before, or that is new and should pass\n  \
                       2  a file cannot be read, or an option is invalid\n  \
-                      3  no newly failing tests were seen, but a run is incomplete, or the runs selected different tests"
+                      3  none were seen, but a run is incomplete, or the runs have different tests"
     )]
     pub(crate) struct Diff {
         /// Results of the earlier run [default: the last two recorded runs, as runner runs diff].

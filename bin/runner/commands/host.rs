@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use clap::{ArgMatches, Args, Command, CommandFactory, Parser, Subcommand};
 use flotilla_messages::ExitCode;
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
+use flotilla_report::terminal::Color;
+use flotilla_report::{Console, Style};
 use flotilla_run::Intent;
 use flotilla_run::plan::TreeSetup;
 use flotilla_run::request::Environment;
@@ -17,22 +19,22 @@ use crate::runner::args::{self, from_matches};
 use crate::runner::resolve::{Mode, Refusal, ResolveError, resolve, tell};
 
 const AFTER_HELP: &str = "\
-A host tells runner how to run test262 on a shell: its arguments, how it reports errors, and what it lacks.
+A host tells runner how to run test262 on a shell: its arguments, how it reports errors, and what it lacks. \
 Most shells need no file: runner knows them by name, or finds out by a probe. Write one to run more tests.
 
 Example:
-  runner host init ./myjs                     write what the probe finds to host.toml
+  runner host init ./myjs                     write what it finds to host.toml
   runner host check ./myjs --host host.toml   after each edit: see what works
-  runner --shell ./myjs --host host.toml      use it; or set `host` in runner.toml
+  runner --shell ./myjs --host host.toml      use it; or `host` in runner.toml
 
 Exit codes:
   0  success
-  1  check: scripts cannot run, or a failed assertion or a syntax error goes unnoticed
+  1  check: scripts cannot run, or their errors go unnoticed
   2  an invalid option, or the file exists
   5  the shell cannot be used";
 
 #[derive(Debug, Parser)]
-#[command(name = "runner host", bin_name = "runner host", max_term_width = 110, after_help = AFTER_HELP)]
+#[command(name = "runner host", bin_name = "runner host", max_term_width = 80, after_help = AFTER_HELP)]
 #[command(about = "Lists, writes and checks the files that say how test262 runs on a shell")]
 struct HostCli {
     #[command(subcommand)]
@@ -189,15 +191,21 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
 
 fn check(options: Options) -> Result<ExitCode, CommandError> {
     let results = ShellProbe::check_host(options)?;
+    let console = Console::new(Color::Auto);
     for (check, problem) in &results {
-        let line = match problem
-            .as_deref()
-            .map(|why| why.lines().next().unwrap_or_default())
-        {
-            None => format!("yes  {}", check.title),
-            Some(why) => format!("no   {}: {}", check.title, untrusted_text(why, SHORT)),
+        let (style, word) = match problem {
+            None => (Style::Good, "yes"),
+            Some(_) => (Style::Message, "no "),
         };
-        print(&format!("{line}\n"))?;
+        print(&format!(
+            "{}  {}\n",
+            console.styled(style, word),
+            check.title
+        ))?;
+        if let Some(why) = problem.as_deref().and_then(|why| why.lines().next()) {
+            let why = console.wrapped("       ", &untrusted_text(why, SHORT));
+            print(&format!("{}\n", console.styled(Style::Faint, &why)))?;
+        }
     }
     let working = results
         .iter()

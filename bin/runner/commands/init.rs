@@ -51,9 +51,9 @@ options! {
     #[command(
         name = "runner init",
         bin_name = "runner init",
-        max_term_width = 110,
-        after_help = "It looks for a checkout of test262, your engine, lists of skipped and failing tests, and GoogleTest binaries,\n\
-                      so build the project first. No file is overwritten. Programs that are named like a shell are tried on\n\
+        max_term_width = 80,
+        after_help = "It looks for a checkout of test262, your engine, lists of skipped and failing tests, and GoogleTest binaries, \
+                      so build the project first. No file is overwritten. Programs that are named like a shell are tried on \
                       small scripts, until one runs them; with --shell, only that one."
     )]
     pub(crate) struct InitCommand {

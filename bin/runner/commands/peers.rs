@@ -21,7 +21,7 @@ pub fn command() -> Command {
         .override_usage("runner peers [OPTIONS] [TESTS]...")
         .about("Shows the machines that a run with these options would use, and why not")
         .after_help(
-            "Any option of a run can be given. Each machine is asked, but gets no inputs and no tests; --slurm submits no job,\n\
+            "Any option of a run can be given. Each machine is asked, but gets no inputs and no tests; --slurm submits no job, \
              but the commands of --launch are run.\n\n\
              Exit codes:\n  0  all machines that the run would ask can be used\n  1  some cannot\n  2  an invalid option, or no tree\n  \
              5  the tree cannot be read",

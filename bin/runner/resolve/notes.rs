@@ -24,10 +24,12 @@ pub fn of_settings(config: &RunnerConfig, given: &Given<'_>) -> Vec<String> {
             root.display()
         ));
     }
-    if !config.from_tree.is_empty() {
+    let mut from_tree = config.from_tree.clone();
+    from_tree.retain(|setting| given.args.verbose || !is_routine(setting));
+    if !from_tree.is_empty() {
         notes.push(format!(
             "the tree's runner.toml sets {}",
-            config.from_tree.join(", ")
+            from_tree.join(", ")
         ));
     }
     notes.extend(
@@ -37,6 +39,25 @@ pub fn of_settings(config: &RunnerConfig, given: &Given<'_>) -> Vec<String> {
             .map(|warning| format!("warning: {warning}")),
     );
     notes
+}
+
+/// Whether a setting of the tree, as `key = value`, is one that any project has. It gives the tree no power that its tests
+/// lack, and the first line of a run names the engine.
+fn is_routine(setting: &str) -> bool {
+    const ROUTINE: [&str; 9] = [
+        "shell",
+        "shell-dir",
+        "host",
+        "outdir",
+        "gtest",
+        "test-root",
+        "test262",
+        "expectations",
+        "no-network",
+    ];
+    setting
+        .split_once(" = ")
+        .is_some_and(|(key, _)| ROUTINE.contains(&key))
 }
 
 /// Returns the lines about the options of a run.

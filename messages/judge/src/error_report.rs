@@ -41,7 +41,7 @@ fn constant_patterns(patterns: &[String]) -> Vec<Regex> {
 }
 
 #[expect(clippy::expect_used, reason = "the tests compile every pattern")]
-fn constant_pattern(pattern: &str) -> Regex {
+pub(super) fn constant_pattern(pattern: &str) -> Regex {
     // Without Unicode's classes, the patterns compile ten times faster.
     compile(pattern, false).expect("a constant pattern")
 }
@@ -224,6 +224,14 @@ pub(super) fn frames(text: &[u8]) -> Option<Vec<Captures<'_>>> {
     None
 }
 
+/// Returns the groups of a line that is a frame, as [`frames`] does.
+pub(super) fn frame(line: &[u8]) -> Option<Captures<'_>> {
+    PATTERNS
+        .frames
+        .iter()
+        .find_map(|pattern| pattern.captures(line))
+}
+
 /// Whether the function of a frame is known, and does more than deliver or report a crash.
 pub(super) fn is_informative(frame: &Captures<'_>) -> bool {
     let function = frame.name("function");
@@ -235,8 +243,8 @@ pub(super) fn group<'t>(found: &Captures<'t>, name: &str) -> Option<&'t str> {
     std::str::from_utf8(found.name(name)?.as_bytes()).ok()
 }
 
-/// Replaces each CR LF, with which programs on Windows end their lines, by LF.
-pub(super) fn with_line_feeds(text: &[u8]) -> Cow<'_, [u8]> {
-    static CR_LF: LazyLock<Regex> = LazyLock::new(|| constant_pattern(r"\r\n"));
-    CR_LF.replace_all(text, b"\n")
+/// Replaces each CR LF, with which programs on Windows end their lines, by LF. Removes colours, which Deno also writes to a pipe.
+pub(super) fn as_plain_text(text: &[u8]) -> Cow<'_, [u8]> {
+    static UNWANTED: LazyLock<Regex> = LazyLock::new(|| constant_pattern(r"\r(\n)|\x1b\[[0-9;]*m"));
+    UNWANTED.replace_all(text, b"$1")
 }

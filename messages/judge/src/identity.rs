@@ -10,7 +10,7 @@ use regex::Regex;
 use regex::bytes::Captures;
 
 use crate::crash::is_violent;
-use crate::error_report::{self, ErrorReport, Kind, group, with_line_feeds};
+use crate::error_report::{self, ErrorReport, Kind, as_plain_text, group};
 use crate::masks::{Masks, compared_values, native_places};
 use crate::reason::{hunks, without_scratch_paths};
 use crate::text::constant_regex;
@@ -350,11 +350,11 @@ fn is_compared(case: &TestCase, stream: Stream) -> bool {
 /// Returns a stream, or its whole lines after the cut. Where a cut falls depends on the length of all that is masked.
 fn kept_end(stream: &Captured) -> Vec<u8> {
     if stream.cut() == 0 {
-        return with_line_feeds(&stream.bytes).into_owned();
+        return as_plain_text(&stream.bytes).into_owned();
     }
     let (_, end) = stream.parts();
     let whole_lines = end.splitn(2, |byte| *byte == b'\n').nth(1);
-    with_line_feeds(whole_lines.unwrap_or_default()).into_owned()
+    as_plain_text(whole_lines.unwrap_or_default()).into_owned()
 }
 
 /// Whether a line is compared as text. Stacks are not: most of their frames say more of the build than of the failure.

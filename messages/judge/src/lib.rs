@@ -47,6 +47,8 @@ pub use identity::{identify, identify_run};
 pub use judging::{Judging, LongStream, judge, remove_reports};
 pub use masks::Masks;
 pub use python_regex::{PythonPattern, PythonPatternError};
-pub use reason::{FailedAttempt, has_native_stack, own_line, without_scratch_paths};
+pub use reason::{
+    FailedAttempt, NativeFrame, has_native_stack, hunks, own_line, without_scratch_paths,
+};
 pub use template::TemplateError;
 pub use test262::{HostPatternError, check_uncaught};

@@ -12,7 +12,7 @@ use flotilla_messages::untrusted::untrusted_text;
 use flotilla_messages::{Judge, Output, Reason, SourceLine, TestCase};
 use regex::bytes::Captures;
 
-use crate::error_report::{self, ErrorReport, Kind, group, with_line_feeds};
+use crate::error_report::{self, ErrorReport, Kind, as_plain_text, group};
 use crate::text::constant_regex;
 
 /// The most characters of a message that is taken from an output.
@@ -50,12 +50,27 @@ impl FailedAttempt<'_> {
             None => self.crash(&printed),
         };
         let mut reason = found.unwrap_or_else(|| self.judges_reason());
+        let last_place = self.take_last_place(&mut reason.message);
         reason.place = reason
             .place
             .or_else(|| printed.iter().find_map(|text| own_line(self.case, text)))
+            .or(last_place)
             .or_else(|| self.line_with_message(&reason.message))
             .or_else(|| self.first_differing_line());
         reason
+    }
+
+    /// Cuts ` in FILE:LINE` off a message, with which some engines end each, and returns that place.
+    fn take_last_place(&self, message: &mut String) -> Option<SourceLine> {
+        static PLACE: LazyLock<regex::bytes::Regex> = LazyLock::new(|| {
+            error_report::constant_pattern(r" in (?<file>\S+\.m?js):(?<line>\d+)\z")
+        });
+        let found = PLACE.captures(message.as_bytes())?;
+        let place = self
+            .captured_line(&found)
+            .filter(|place| !place.file.contains("$TMPDIR"));
+        message.truncate(found.get_match().start());
+        place
     }
 
     /// Returns the judge's explanation. If that is about a line of the expected file, this is its place.
@@ -69,9 +84,9 @@ impl FailedAttempt<'_> {
 
     /// Returns the texts in which to look, the more telling one first.
     fn printed(&self) -> Vec<Cow<'_, [u8]>> {
-        let stderr = with_line_feeds(&self.output.stderr.bytes);
+        let stderr = as_plain_text(&self.output.stderr.bytes);
         let Some(difference) = self.difference else {
-            return vec![stderr, with_line_feeds(&self.output.stdout.bytes)];
+            return vec![stderr, as_plain_text(&self.output.stdout.bytes)];
         };
         // An error that the expected file has too is no reason, so only added lines count.
         let added = hunks(difference).filter_map(|line| line.strip_prefix('+'));
@@ -256,8 +271,40 @@ pub fn without_scratch_paths(text: &str) -> Cow<'_, str> {
 }
 
 /// Returns the lines of a difference without its title and the names of its two sides.
-pub(super) fn hunks(difference: &str) -> impl Iterator<Item = &str> {
+pub fn hunks(difference: &str) -> impl Iterator<Item = &str> {
     difference.lines().skip(3)
+}
+
+/// A line of a native stack, from a debugger, a sanitizer or an engine.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NativeFrame {
+    /// The function; `None` if it is unknown, or only delivers or reports a crash.
+    pub function: Option<String>,
+    /// The place in the source. Of an absolute path, only the file's name is kept.
+    pub place: Option<SourceLine>,
+}
+
+impl NativeFrame {
+    /// Reads a line, if it is a frame.
+    pub fn parse(line: &str) -> Option<Self> {
+        let found = error_report::frame(line.as_bytes())?;
+        let function = group(&found, "function").filter(|_| error_report::is_informative(&found));
+        Some(Self {
+            function: function.map(String::from),
+            place: Self::place_in(&found),
+        })
+    }
+
+    fn place_in(found: &Captures<'_>) -> Option<SourceLine> {
+        let mut file = group(found, "file")?;
+        if file.starts_with('/') {
+            file = file.rsplit('/').next()?;
+        }
+        Some(SourceLine {
+            file: file.trim_start_matches("../").to_owned(),
+            line: group(found, "line")?.parse().ok()?,
+        })
+    }
 }
 
 /// Returns the first frames of a native stack that say where a crash happened, if there are any.

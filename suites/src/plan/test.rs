@@ -246,21 +246,21 @@ impl<'a> Test<'a> {
         };
         // The test is skipped as a whole. If `--filter` leaves it out as well, the user has not asked for it, and it does not
         // count as skipped.
-        if self.whole().passes_filters(Past::Known) {
-            if let Some(reason) = unable {
-                self.tree.skipped.count_unable(reason);
-            }
-            self.note_skipped(&[self.whole()]);
+        if self.whole().passes_filters(Past::Known)
+            && self.note_skipped(&[self.whole()])
+            && let Some(reason) = unable
+        {
+            self.tree.skipped.count_unable(reason);
         }
         Vec::new()
     }
 
-    fn note_skipped(self, instances: &[Instance<'_>]) {
-        if !instances.is_empty() && self.shard_reports_skips() {
-            self.tree
-                .skipped
-                .add(self.index, instances.iter().map(|instance| instance.key));
-        }
+    /// Returns whether the instances count in this run, and have not been counted before.
+    fn note_skipped(self, instances: &[Instance<'_>]) -> bool {
+        let keys = instances.iter().map(|instance| instance.key);
+        !instances.is_empty()
+            && self.shard_reports_skips()
+            && self.tree.skipped.add(self.index, keys)
     }
 }
 
@@ -309,13 +309,16 @@ pub struct Skipped {
 }
 
 impl Skipped {
-    /// Adds the skipped instances of the test with the number `index`. Another walk, which meets the same tests, adds nothing.
-    pub fn add(&self, index: u32, instances: impl Iterator<Item = InstanceKey>) {
+    /// Adds the skipped instances of the test with the number `index`. Another walk, which meets the same tests, adds nothing,
+    /// and gets false.
+    pub fn add(&self, index: u32, instances: impl Iterator<Item = InstanceKey>) -> bool {
         let mut ids = lock(&self.ids);
         let last = ids.last().and_then(|id| InstanceKey::from_id(*id));
-        if last.is_none_or(|(last, _)| last < index) {
+        let is_new = last.is_none_or(|(last, _)| last < index);
+        if is_new {
             ids.extend(instances.map(|instance| instance.id(index)));
         }
+        is_new
     }
 
     /// Counts a test that the host or the build cannot run.

@@ -428,6 +428,7 @@ pub fn labels(name: &str, matter: &Frontmatter) -> Labels {
         esid,
         es5id,
         es6id,
+        is_negative: matter.negative.is_some(),
     }
 }
 

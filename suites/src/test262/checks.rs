@@ -85,7 +85,7 @@ pub const SYNTAX_ERROR: HostCheck = passes(
     "var = ; // no RangeError: here",
 );
 pub const REJECTION: HostCheck = passes(
-    "an unhandled promise rejection does not fail a test",
+    "a test passes despite an unhandled promise rejection",
     "",
     "Promise.reject(1);",
 );
@@ -116,7 +116,7 @@ pub const ALL: &[HostCheck] = &[
     ENGINE_ERROR,
     SYNTAX_ERROR,
     fails(
-        "a thrown SyntaxError can be told apart from one of the parser",
+        "the output tells a thrown SyntaxError from one of the parser",
         PARSE,
         "throw new SyntaxError('late');",
     ),

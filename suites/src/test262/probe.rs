@@ -509,12 +509,17 @@ impl ShellProbe {
         };
         let judged = flotilla_judge::judge(&judge, &output, None);
         Ok(match (judged.outcome == Outcome::Pass, check.must_fail) {
-            (true, true) => Some("the test passes".into()),
+            (true, true) => Some("a test that must fail has passed".into()),
             // The missing mark fails such a test, but nothing would fail a raw one.
             (false, true) if check.is_essential() && output.exit.success() => {
                 Some("the shell exits with 0".into())
             }
-            (false, false) => Some(judged.why.unwrap_or_else(|| judged.outcome.to_string())),
+            (false, false) => {
+                let why = judged.why.unwrap_or_else(|| judged.outcome.to_string());
+                // Some engines name the file of the check, which is gone when the user reads this.
+                let in_file = format!(" in {}", self.dir.path().display());
+                why.split(&in_file).next().map(String::from)
+            }
             _ => None,
         })
     }

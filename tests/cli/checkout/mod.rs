@@ -193,7 +193,7 @@ fn a_tree_newer_than_supported_is_reported_once_and_hides_nothing() {
         &ran,
         1,
         &[
-            "FAILED",
+            "FAIL  mjsunit/a",
             rule,
             "1 of the unexpected outcomes is doubtful",
             "not understood",
@@ -486,6 +486,6 @@ fn a_predictable_build_says_why_custom_suites_do_not_run() {
     says(
         &tree.run(&["mine"]),
         2,
-        &["skipped: 1 test: predictable builds"],
+        &["skipped 1 test: predictable builds"],
     );
 }

@@ -26,7 +26,7 @@ fn a_quiet_run_prints_only_failures_and_the_summary() {
     says(
         &tree.run(&["--no-quiet", "--quiet"]),
         1,
-        &["=== mjsunit/b", "because", "1 failed"],
+        &["FAIL  mjsunit/b", "because", "1 failed"],
     );
 }
 

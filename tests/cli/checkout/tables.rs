@@ -41,7 +41,7 @@ fn a_plain_run_has_what_a_loop_adds_and_no_warning() {
         .env_remove("PYTHONDONTWRITEBYTECODE")
         .output()
         .unwrap());
-    says(&ran, 0, &["2 tests: 1 passed, 1 failed as expected"]);
+    says(&ran, 0, &["2 tests: 1 passed, 1 known failure"]);
     assert_eq!(ran.stderr(), "");
     assert!(!tree.path("tools/testrunner/__pycache__").exists());
     says(

@@ -75,7 +75,7 @@ fn a_written_list_tells_a_script_from_the_module_of_its_name() {
         says(
             &tree.run(&["--expectations", &list]),
             0,
-            &["1 passed, 2 failed as expected"],
+            &["1 passed, 2 known failures"],
         );
     }
 }

@@ -247,7 +247,7 @@ fn another_runtime_gets_its_own_words_and_the_tests_of_its_list() {
     says(
         &ran,
         0,
-        &["skipped: 1 test: it has no inspector", "1 passed"],
+        &["skipped 1 test: it has no inspector", "1 passed"],
     );
 }
 

@@ -152,7 +152,7 @@ fn a_flood_of_output_is_cut_and_its_end_is_kept() {
     says(
         &tree.run(&["--max-output=100"]),
         1,
-        &["29999908 bytes cut", "the end"],
+        &["cut by --max-output from 30000008 bytes", "the end"],
     );
 }
 
@@ -166,10 +166,7 @@ fn expected_output_covers_both_streams_whatever_is_kept_and_can_be_updated() {
     says(
         &tree.run(&[]),
         1,
-        &[
-            "line 3 of the output is \"new\", expected \"old\"",
-            "-old\n+new",
-        ],
+        &["differs from test/message/a.out", "-old\n    +new"],
     );
     tree.run(&["--update"]);
     assert_eq!(

@@ -118,10 +118,14 @@ fn conformance_is_by_module() {
     let ran = tree.run(&["--conformance", &file]);
     let table = fs::read_to_string(&file).unwrap();
     insta::assert_snapshot!(table);
-    let table = &table[table.find("| module").unwrap()..];
-    says(&ran, 1, &[table]);
-    says(&tree.subcommand(&["runs", "replay"]), 1, &[table]);
-    assert!(!tree.run(&[]).all().contains("module"));
+    let row = "66.6 %  2 of 3";
+    says(&ran, 1, &[row]);
+    says(
+        &tree.subcommand(&["runs", "replay", "--conformance", &file]),
+        1,
+        &[row],
+    );
+    assert!(!tree.run(&[]).all().contains(row));
 }
 
 #[test]

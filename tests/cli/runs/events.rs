@@ -17,7 +17,7 @@ fn standard_output_has_the_lines_of_the_record_and_nothing_else() {
     let tree = mixed();
     let ran = runner(&tree, "--no-variants --no-capture --events -", 1);
     assert!(
-        ran.stderr().contains("4 tests: 1 passed") && ran.stderr().contains("fine"),
+        ran.stderr().contains("5 tests: 1 passed") && ran.stderr().contains("fine"),
         "{}",
         ran.all()
     );

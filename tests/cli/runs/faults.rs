@@ -72,7 +72,7 @@ fn a_cut_or_altered_record_never_passes_for_the_run() {
     for bytes in [&record[..], LOG.as_bytes()] {
         tree.file("cut", &bytes[..bytes.len() * 2 / 3]);
         let ran = runner(&tree, "runs replay cut", 5);
-        printed(&ran, "=== mjsunit/fails (default) ===");
+        printed(&ran, "FAIL  mjsunit/fails (default)");
         printed(&ran, "not run (the run was aborted)");
     }
     *record.last_mut().unwrap() ^= 1;

@@ -100,7 +100,7 @@ fn a_known_name_does_not_save_an_engine_its_trials() {
         says(&ran, 5, &["does not fail a failing script"]);
     }
     let ran = project.tree.subcommand(&["host", "check", "./qjs"]);
-    says(&ran, 1, &["fails its test: the shell exits with 0"]);
+    says(&ran, 1, &["fails its test\n       the shell exits with 0"]);
     project.tree.file("quits.js", "quit(0)");
     let ran = project
         .tree
@@ -150,7 +150,7 @@ fn an_engine_that_aborts_after_each_error_needs_a_host_that_says_so() {
         &[],
     );
     let ran = tree.subcommand(&[&words[..], &["--host", "own.toml"]].concat());
-    says(&ran, 0, &["1 passed, 1 failed as expected"]);
+    says(&ran, 0, &["1 passed, 1 known failure"]);
 }
 
 /// Returns a project with one suite of shell scripts, which has these further lines in its `suite.toml`.
@@ -170,7 +170,7 @@ fn a_suite_says_what_an_abort_means() {
         ("exit-code = 'failure'", 1, "CRASH"),
         ("exit-code = 'any'", 1, "CRASH"),
         ("exit-code = 'failure'\nabort = 'fail'", 0, "1 passed"),
-        ("abort = 'fail'", 1, "got FAIL"),
+        ("abort = 'fail'", 1, "FAIL  s/a"),
         ("exit-code = 'abort'", 0, "1 passed"),
     ] {
         let tree = suite(&format!("[judge]\n{judge}"), &[("a", "kill -ABRT $$")]);

@@ -65,7 +65,7 @@ fn on_baseline(baseline: &Baseline, case: &TestCase) -> TestCase {
 }
 
 /// Returns the path of a test's program, unless that is the built-in shell.
-fn program_path(case: &TestCase, root: &Path) -> Option<PathBuf> {
+pub(super) fn program_path(case: &TestCase, root: &Path) -> Option<PathBuf> {
     match &case.program {
         Program::Shell(path) => Some(root.join(path.resolve(root))),
         Program::Builtin => None,

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::SystemTime;
 
 use flotilla_judge::{FailedAttempt, without_scratch_paths};
 use flotilla_messages::port::work::JudgedRun;
@@ -15,6 +16,7 @@ use flotilla_messages::{
 use flotilla_os::machine::oom_kills;
 use flotilla_os::{PathExt, ReadRoot};
 
+use super::baseline::program_path;
 use super::client_paths::ClientPaths;
 use super::scratch_dir::read_tree_file;
 
@@ -63,7 +65,10 @@ impl RunEvidence<'_> {
             && let Some(why) = &judgement.why
         {
             let reason = self.reason(&output, why, difference.as_deref());
-            if let Some(excerpt) = reason.place.as_ref().and_then(|place| excerpt(root, place)) {
+            if let Some(place) = &reason.place
+                && let Some(excerpt) =
+                    excerpt(root, place, self.time_of_source(place, &output, &judgement))
+            {
                 output.diagnosis_mut().source = Some(excerpt);
             }
             judgement.why = Some(reason.to_string());
@@ -75,6 +80,25 @@ impl RunEvidence<'_> {
             judgement,
             difference,
         }
+    }
+
+    /// Returns the time as of which the lines of a place are meant. Those of a crash are as old as the engine's build.
+    fn time_of_source(
+        &self,
+        place: &SourceLine,
+        output: &Output,
+        judgement: &Judgement,
+    ) -> Option<SystemTime> {
+        let is_of_test = self.case.source_file() == Some(&place.file);
+        // The files of a client have the times at which they arrived.
+        if judgement.outcome != Outcome::Crash || is_of_test || self.client.is_some() {
+            return output.started;
+        }
+        program_path(self.case, self.root)?
+            .metadata()
+            .ok()?
+            .modified()
+            .ok()
     }
 
     /// Returns the assertion or error behind the judge's explanation.
@@ -101,8 +125,12 @@ impl RunEvidence<'_> {
 }
 
 /// Returns the lines around a place, if it is in a visible file of the tree. The test has chosen the place, and the
-/// lines end up in reports that may be published.
-fn excerpt(root: &ReadRoot, place: &SourceLine) -> Option<SourceExcerpt> {
+/// lines end up in reports that may be published. A file that has changed after `since` has other lines by now.
+fn excerpt(
+    root: &ReadRoot,
+    place: &SourceLine,
+    since: Option<SystemTime>,
+) -> Option<SourceExcerpt> {
     // A link may lead anywhere, so the path of the file itself decides.
     let file = root.join(&place.file).real_path().ok()?;
     let below_root = file.strip_prefix(root.real_path().ok()?).ok()?;
@@ -113,6 +141,10 @@ fn excerpt(root: &ReadRoot, place: &SourceLine) -> Option<SourceExcerpt> {
         return None;
     }
     let source = root.text(below_root)?;
+    let modified = file.metadata().and_then(|found| found.modified()).ok()?;
+    if since.is_some_and(|since| since < modified && modified < SystemTime::now()) {
+        return None;
+    }
     source.lines().nth(place.line.checked_sub(1)?)?;
     let first_line = place.line.saturating_sub(EXCERPT_CONTEXT).max(1);
     let lines = source

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use flotilla_messages::Conclusion;
-use flotilla_messages::untrusted::{NAME, untrusted_text};
+use flotilla_messages::untrusted::{NAME, SHORT, untrusted_text};
 use flotilla_suites::TEST262;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use serde_json::json;
 
 use super::scores::{Score, Scores};
+use crate::console::{Console, Style};
 use crate::format::{clause, sentence};
 use crate::printable::on_one_line;
 
@@ -21,6 +22,8 @@ const STYLE: &str = concat!(
 const PAGE_DEPTH: usize = 4;
 /// The levels of directories in the other formats.
 const TABLE_DEPTH: usize = 2;
+/// The width of the bars on the console.
+const BAR_COLUMNS: u64 = 20;
 /// The rule of [`Scores::features`], for readers.
 const FEATURE_RULE: &str =
     "A file is left out of a feature if it needs another one that is wholly missing.";
@@ -102,7 +105,7 @@ impl ScoreCard<'_> {
             format!("{}\n", self.counts()),
         ];
         parts.extend(self.warning().map(|warning| warning + "\n"));
-        parts.extend(tables(self.scores, TABLE_DEPTH));
+        parts.extend(tables(self.scores));
         let features = features(self.scores);
         if !features.is_empty() {
             parts.extend([format!("{FEATURE_RULE}\n"), table("feature", &features)]);
@@ -192,9 +195,37 @@ impl ScoreCard<'_> {
     }
 }
 
-/// Formats the tables for the end of a run.
-pub fn overview(scores: &Scores) -> String {
-    tables(scores, 1).join("\n")
+/// Draws the scores for the end of a run: `built-ins  ######....  61.2 %  14000 of 22876`.
+pub fn overview(scores: &Scores, console: &Console) -> String {
+    let mut areas = directories(scores, 1);
+    areas.push(("all".into(), scores.total()));
+    let tables = [areas, editions(scores)];
+    let names = tables.iter().flatten().map(|(name, _)| name.len());
+    let width = names.max().unwrap_or_default().min(NAME);
+    let digits = scores.total().tests.to_string().len();
+
+    let mut text = console.styled(Style::Strong, "Files that pass in all modes:");
+    for rows in tables.iter().filter(|rows| !rows.is_empty()) {
+        text.push('\n');
+        for (name, score) in rows {
+            let name = untrusted_text(name, NAME);
+            let full = (score.passed * BAR_COLUMNS / score.tests.max(1)) as usize;
+            let bar = console.styled(Style::Good, &"█".repeat(full))
+                + &console.styled(Style::Faint, &"·".repeat(BAR_COLUMNS as usize - full));
+            let skipped = clause(
+                ", ",
+                (score.skipped > 0).then_some(score.skipped),
+                " skipped",
+            );
+            text.push_str(&format!(
+                "  {name:width$}  {bar} {:>7}  {:digits$} of {}{skipped}\n",
+                score.percent(),
+                score.passed,
+                score.tests
+            ));
+        }
+    }
+    text + "\n"
 }
 
 /// Returns the rows of the directories down to a depth.
@@ -215,20 +246,27 @@ pub fn editions(scores: &Scores) -> Rows {
         .collect()
 }
 
-/// Returns the rows of the features.
+/// Returns the rows of the features. An engine that lacks a feature passes its tests that expect an error, so such a score is
+/// marked.
 pub fn features(scores: &Scores) -> Rows {
-    let mut rows: Rows = scores
-        .features()
-        .into_iter()
-        .map(|(name, score)| (name.to_owned(), score))
-        .collect();
+    let working = scores.working_features();
+    let mut rows = Rows::new();
+    for (name, score) in scores.features() {
+        let is_doubtful = score.passed > 0 && !working.contains(name);
+        let mark = if is_doubtful {
+            " (only negative tests pass)"
+        } else {
+            ""
+        };
+        rows.push((format!("{name}{mark}"), score));
+    }
     rows.sort_by_cached_key(|(name, _)| name.to_lowercase());
     rows
 }
 
 /// Formats the tables of directories and of editions.
-fn tables(scores: &Scores, depth: usize) -> Vec<String> {
-    let mut rows = directories(scores, depth);
+fn tables(scores: &Scores) -> Vec<String> {
+    let mut rows = directories(scores, TABLE_DEPTH);
     rows.push(("all".into(), scores.total()));
     if scores.by_module {
         return vec![table("module", &rows)];
@@ -239,7 +277,7 @@ fn tables(scores: &Scores, depth: usize) -> Vec<String> {
 /// Returns a name that a tree has chosen as Markdown that shows it.
 fn as_markdown(name: &str) -> String {
     let mut text = String::new();
-    for letter in untrusted_text(name, NAME).chars() {
+    for letter in untrusted_text(name, SHORT).chars() {
         if "\\`*[]<>|&~$@".contains(letter) {
             text.push('\\');
         }

@@ -18,9 +18,13 @@ use crate::console::Console;
 use crate::context::Context;
 use crate::files::ReportFile;
 
+/// A whole suite with more files than this has its scores printed without a request.
+const MIN_FILES_FOR_TABLES: u64 = 1000;
+
 /// A reporter that counts conformance during the run.
 pub struct Conformance {
-    console: Console,
+    /// `None` if no tables may be printed.
+    console: Option<Console>,
     files: Vec<ReportFile>,
     scorer: Scorer,
     cases: Arc<dyn Cases>,
@@ -36,7 +40,7 @@ impl Conformance {
     /// Creates a reporter that prints to `console` and writes `files`, each in the format that its name ends in: `.json`,
     /// `.html`, `.svg`, or else Markdown. `cases` names the tests that are skipped.
     pub fn new(
-        console: Console,
+        console: Option<Console>,
         files: Vec<ReportFile>,
         scorer: Scorer,
         cases: Arc<dyn Cases>,
@@ -75,11 +79,17 @@ impl Conformance {
             partial: conclusion.incomplete_because().or(only),
             conclusion,
         };
+        let count = scores.total().tests;
+        let is_wanted =
+            !self.files.is_empty() || (card.partial.is_none() && count > MIN_FILES_FOR_TABLES);
         // The summary says all about a single file.
-        if is_first_end && scores.total().tests > 1 {
-            self.console
-                .line("Results per file (a file passes if all its runs pass):");
-            self.console.write(formats::overview(scores).as_bytes());
+        if let Some(console) = &mut self.console
+            && is_first_end
+            && is_wanted
+            && count > 1
+        {
+            let text = formats::overview(scores, console);
+            console.write(text.as_bytes());
         }
         for file in &self.files {
             let text = if file.is_called("json") {

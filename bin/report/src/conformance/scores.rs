@@ -58,6 +58,7 @@ struct ScoredFile {
     directory: String,
     edition: Edition,
     features: Vec<String>,
+    is_negative: bool,
     result: FileResult,
 }
 
@@ -120,6 +121,17 @@ impl Scores {
             }
         }
         scores
+    }
+
+    /// Returns the features of which a file passes that expects no error.
+    pub fn working_features(&self) -> BTreeSet<&str> {
+        let mut features = BTreeSet::new();
+        for file in self.files.values() {
+            if file.result == FileResult::Passed && !file.is_negative {
+                features.extend(file.features.iter().map(String::as_str));
+            }
+        }
+        features
     }
 
     /// Returns the features of which no file passes. One whose files all need a larger missing feature is not among them,
@@ -238,6 +250,7 @@ impl Scorer {
             directory: directory.to_owned(),
             edition: Edition::needed_by(hints, &self.proposed),
             features: labels.features.clone(),
+            is_negative: labels.is_negative,
             result,
         });
         file.result = file.result.max(result);

@@ -23,6 +23,9 @@ use crate::format::counted;
 /// The first line of a new list.
 const HEADING: &str = "# Tests that did not pass, written by runner --write-expectations.";
 
+/// The most lines that are printed of those that a list has gained, and of those that it has lost.
+const MAX_CHANGES: usize = 10;
+
 /// Finds tests in the tree by their full names, with the entries of the known list that match them.
 pub type FindListed = dyn Fn(&BTreeSet<String>) -> BTreeMap<String, ListedTest>;
 
@@ -333,6 +336,25 @@ impl Expectations {
     }
 }
 
+/// Returns the first lines that a list has lost and gained, each after a line break.
+fn changes(old: &[u8], new: &[u8]) -> String {
+    let [old, new] = [old, new].map(String::from_utf8_lossy);
+    let mut text = String::new();
+    for (sign, what, own, other) in [('-', "removed", &old, &new), ('+', "added", &new, &old)] {
+        let other = BTreeSet::from_iter(other.lines());
+        let mut lines = own
+            .lines()
+            .filter(|line| !other.contains(line) && name_in(line).is_some());
+        for line in lines.by_ref().take(MAX_CHANGES) {
+            text.push_str(&format!("\n  {sign} {line}"));
+        }
+        if let more @ 1.. = lines.count() {
+            text.push_str(&format!("\n  ... and {more} more {what}"));
+        }
+    }
+    text
+}
+
 /// Returns the outcome that an attempt would have if its test were in the list.
 fn outcome_once_listed(attempt: &TestReport) -> Outcome {
     match (&attempt.case, &attempt.output) {
@@ -425,7 +447,11 @@ impl Reporter for Expectations {
             EventKind::Finished(report) => self.add(report),
             EventKind::RunFinished(end) => match self.text(end) {
                 Some(text) => match self.file.update(self.old.bytes(), &text) {
-                    Ok(()) => notice!("runner: {}", self.result(end)),
+                    Ok(()) => notice!(
+                        "runner: {}{}",
+                        self.result(end),
+                        changes(self.old.bytes(), &text)
+                    ),
                     Err(error) => notice!("runner: {error}"),
                 },
                 None => notice!(

@@ -7,17 +7,19 @@ use flotilla_messages::{Event, EventKind, Reporter, RunStats, RunStatus, Running
 use unicode_width::UnicodeWidthStr;
 
 use super::message;
-use crate::console::Console;
-use crate::context::Context;
+use crate::blocks::Blocks;
+use crate::console::{Console, Style};
 use crate::format::{clock, counted, shortened, span};
 use crate::printable::printable;
-use crate::styles::{self, Sending};
-use crate::{failure, terminal};
+use crate::styles::Sending;
+use crate::terminal;
 
 /// A reporter that draws the bar.
 pub struct Bar {
     console: Console,
-    context: Context,
+    blocks: Blocks,
+    /// The verdict and the name of the last test that has failed. Its block may come much later.
+    latest_failure: Option<String>,
     frame: Frame,
     estimate: Estimate,
     sending: Sending,
@@ -29,23 +31,24 @@ pub struct Bar {
 
 impl Bar {
     /// Creates a bar on standard output, which is a terminal. In the background, only whole lines are written.
-    pub fn new(console: Console, context: Context) -> Self {
+    pub fn new(console: Console, blocks: Blocks) -> Self {
         Self {
             shown: terminal::in_foreground,
             size: terminal::size,
-            ..Self::with_size(console, context, || (80, 24))
+            ..Self::with_size(console, blocks, || (80, 24))
         }
     }
 
     /// Creates a bar on a terminal of this size, in the foreground.
     pub(crate) fn with_size(
         console: Console,
-        context: Context,
+        blocks: Blocks,
         size: fn() -> (usize, usize),
     ) -> Self {
         Self {
             console,
-            context,
+            blocks,
+            latest_failure: None,
             frame: Frame::default(),
             estimate: Estimate::default(),
             sending: Sending::default(),
@@ -55,16 +58,16 @@ impl Bar {
     }
 
     /// Writes lines above the bar.
-    fn print(&mut self, bytes: &[u8]) {
+    fn print(&mut self, text: &str) {
+        if text.is_empty() {
+            return;
+        }
         if !(self.shown)() {
             self.frame.forget();
         }
-        self.console.write_after(self.frame.erase(), bytes);
+        self.console
+            .write_after(self.frame.erase(), text.as_bytes());
         self.console.write_after(&self.frame.redraw(), b"");
-    }
-
-    fn line(&mut self, text: &str) {
-        self.print(format!("{text}\n").as_bytes());
     }
 
     fn erase(&mut self) {
@@ -79,17 +82,18 @@ impl Reporter for Bar {
     fn event(&mut self, event: &Event) {
         self.sending.note(&event.kind);
         if let Some(text) = message(event) {
-            self.line(&text);
-        }
-        if let Some(block) = failure::paragraph(event, &self.context, &self.console) {
-            self.print(&block);
+            self.print(&format!("{text}\n"));
         }
         match &event.kind {
-            EventKind::Slow(test) => self.line(&styles::slow_line(test, event.elapsed)),
+            EventKind::Finished(report) if !report.as_expected => {
+                self.latest_failure = Some(format!("{} {}", report.verdict(), report.name));
+            }
             EventKind::Pausing | EventKind::RunFinished(_) => self.erase(),
             // All else is shown with the next tick.
             _ => {}
         }
+        let blocks = self.blocks.event(event, &self.console);
+        self.print(&blocks);
     }
 
     fn wants_ticks(&self) -> bool {
@@ -97,6 +101,8 @@ impl Reporter for Bar {
     }
 
     fn tick(&mut self, status: &RunStatus) {
+        let blocks = self.blocks.tick(status, &self.console);
+        self.print(&blocks);
         if !(self.shown)() {
             self.frame.forget();
             return;
@@ -106,6 +112,7 @@ impl Reporter for Bar {
             status,
             left,
             sending: self.sending.line(),
+            latest_failure: self.latest_failure.as_deref(),
         };
         let lines = bar_lines(&state, (self.size)(), |style, text| {
             self.console.styled(style, text)
@@ -132,6 +139,8 @@ pub struct BarState<'a> {
     pub left: Option<Duration>,
     /// The transfer of inputs that is in progress, as a line.
     pub sending: Option<String>,
+    /// The verdict and the name of the last test that has failed.
+    pub latest_failure: Option<&'a str>,
 }
 
 /// Returns the lines for a terminal of this size, the first with the counts, then one for each of the tests that have
@@ -139,7 +148,7 @@ pub struct BarState<'a> {
 fn bar_lines(
     state: &BarState<'_>,
     (columns, rows): (usize, usize),
-    styled: impl Fn(&str, &str) -> String,
+    styled: impl Fn(Style, &str) -> String,
 ) -> Vec<String> {
     // In the last column, terminals differ in where the cursor is afterwards.
     let room = columns.saturating_sub(1).max(1);
@@ -154,6 +163,12 @@ fn bar_lines(
             .take(most)
             .map(|test| named(test, *elapsed, room)),
     );
+    if let Some(failure) = state.latest_failure
+        && rows > ROWS_PER_TEST
+    {
+        let failure = printable(failure.as_bytes(), false);
+        lines.push(styled(Style::Bad, &shortened(&failure, room)));
+    }
     // The name of a peer is its own.
     let sending = state
         .sending
@@ -164,7 +179,7 @@ fn bar_lines(
 }
 
 /// Formats `1:23 [=====>      ] 32/400, 2 failed, 21 s left, 2 peers`, without what does not fit.
-fn counts(state: &BarState<'_>, room: usize, styled: impl Fn(&str, &str) -> String) -> String {
+fn counts(state: &BarState<'_>, room: usize, styled: impl Fn(Style, &str) -> String) -> String {
     let RunStatus {
         elapsed,
         stats,
@@ -190,37 +205,32 @@ fn counts(state: &BarState<'_>, room: usize, styled: impl Fn(&str, &str) -> Stri
         let bar = format!("{}{tip}", "=".repeat(full));
         line = format!(
             "{clock} [{}] {numbers}",
-            styled("36", &format!("{bar:whole$}"))
+            styled(Style::Place, &format!("{bar:whole$}"))
         );
         width += whole + "[] ".len();
     }
     let some = |count: u64, what: &str| (count > 0).then(|| format!("{count} {what}"));
     let peers = (*peers > 0).then(|| counted(peers, "peer"));
     for (style, part) in [
-        ("31", some(stats.counts.failed(), "failed")),
-        ("31", some(stats.counts.passed_unexpectedly, "XPASS")),
+        (Style::Bad, some(stats.counts.failed(), "failed")),
+        (Style::Bad, some(stats.counts.passed_unexpectedly, "XPASS")),
         (
-            "",
+            Style::Plain,
             (!stats.listing_complete).then(|| "still listing".to_owned()),
         ),
         (
-            "",
+            Style::Plain,
             state
                 .left
                 .map(|left| format!("{} left", span(left.as_secs().max(1)))),
         ),
-        ("", peers),
+        (Style::Plain, peers),
     ] {
         let Some(part) = part.filter(|part| width + ", ".len() + part.len() <= room) else {
             continue;
         };
         width += ", ".len() + part.len();
-        let part = if style.is_empty() {
-            part
-        } else {
-            styled(style, &part)
-        };
-        line = format!("{line}, {part}");
+        line = format!("{line}, {}", styled(style, &part));
     }
     line
 }
@@ -397,6 +407,7 @@ mod tests {
                 status,
                 left,
                 sending,
+                latest_failure: Some("FAIL own/parser/unterminated-string (default)"),
             },
             size,
             |_, text| text.to_owned(),
@@ -441,6 +452,7 @@ mod tests {
                 status: &status,
                 left: None,
                 sending,
+                latest_failure: None,
             },
             (80, 24),
             |_, text| text.into(),

@@ -13,9 +13,8 @@ use flotilla_messages::{
     Asked, Event, EventKind, Reporter, RunStats, RunStatus, RunningTest, StopReason,
 };
 
+use crate::blocks::Blocks;
 use crate::console::Console;
-use crate::context::Context;
-use crate::failure;
 use crate::format::{clock, seconds};
 use crate::printable::printable;
 
@@ -184,29 +183,36 @@ impl Sending {
 
 /// Minimum time between two lines of counts.
 const EVERY: Duration = Duration::from_secs(10);
+/// The time between them grows with the run, up to this.
+const MAX_SILENCE: Duration = Duration::from_secs(60);
+/// The most slow tests that are named.
+const MAX_SLOW: usize = 3;
 
 /// A reporter that prints plain lines.
 pub struct Plain {
     console: Console,
-    context: Context,
+    blocks: Blocks,
     sending: Sending,
     /// When the last line about transfers was written, since the run's start.
     sent: Option<Duration>,
     /// When the last line of counts was written, since the run's start.
     last: Duration,
+    /// The number of slow tests so far.
+    slow: usize,
     /// Whether counts, transfers and slow tests are shown.
     shows_progress: bool,
 }
 
 impl Plain {
     /// Creates a reporter that writes to `console`.
-    pub fn new(console: Console, context: Context) -> Self {
+    pub fn new(console: Console, blocks: Blocks) -> Self {
         Self {
             console,
-            context,
+            blocks,
             sending: Sending::default(),
             sent: None,
             last: Duration::ZERO,
+            slow: 0,
             shows_progress: true,
         }
     }
@@ -227,12 +233,14 @@ impl Reporter for Plain {
         if let Some(text) = message(event) {
             self.console.line(&text);
         }
-        if let Some(block) = failure::paragraph(event, &self.context, &self.console) {
-            self.console.write(&block);
-        }
+        let blocks = self.blocks.event(event, &self.console);
+        self.console.write(blocks.as_bytes());
         match &event.kind {
             EventKind::Slow(_) | EventKind::Sending { .. } if !self.shows_progress => {}
-            EventKind::Slow(test) => self.console.line(&slow_line(test, event.elapsed)),
+            EventKind::Slow(test) if self.slow < MAX_SLOW => {
+                self.slow += 1;
+                self.console.line(&slow_line(test, event.elapsed));
+            }
             EventKind::Sending { .. } => {
                 // The first line is written at once: the event comes only after a transfer has lasted a second.
                 if self
@@ -249,11 +257,14 @@ impl Reporter for Plain {
     }
 
     fn wants_ticks(&self) -> bool {
-        self.shows_progress
+        true
     }
 
     fn tick(&mut self, status: &RunStatus) {
-        if self.shows_progress && status.elapsed.saturating_sub(self.last) >= EVERY {
+        let blocks = self.blocks.tick(status, &self.console);
+        self.console.write(blocks.as_bytes());
+        let silence = self.last.clamp(EVERY, MAX_SILENCE);
+        if self.shows_progress && status.elapsed.saturating_sub(self.last) >= silence {
             self.last = status.elapsed;
             self.console.line(&counts_line(&status.stats));
         }

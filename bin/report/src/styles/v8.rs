@@ -12,7 +12,7 @@ use flotilla_messages::{
 };
 
 use super::message;
-use crate::console::Console;
+use crate::console::{Console, Style};
 use crate::context::Context;
 use crate::failure;
 use crate::format::{self, clause};
@@ -56,9 +56,9 @@ impl Compact {
         };
         let line = format!(
             "[{times}|{}|{}|{}]: {name}",
-            self.console.styled("34", &percent),
-            self.console.styled("32", &passed),
-            self.console.styled("31", &failed),
+            self.console.styled(Style::Percent, &percent),
+            self.console.styled(Style::Good, &passed),
+            self.console.styled(Style::Bad, &failed),
         );
         let clear = self.clear();
         self.shown = head + name.chars().count();

@@ -18,6 +18,7 @@ use proptest::sample::select;
 
 use super::play;
 use super::reporters::{Known, Screen};
+use crate::Blocks;
 use crate::record::{Encoder, RunFacts, RunInfo, RunReader, Secrets};
 use crate::*;
 
@@ -67,10 +68,13 @@ fn reports(
     let context = || context.clone();
     let cases = || Arc::clone(cases);
     let mut reporters: [Box<dyn Reporter>; _] = [
-        Box::new(Header::new(console(), false)),
+        Box::new(Header::new(console(), false, true)),
         Box::new(Explain::new(console(), cases())),
         Box::new(Verbose::new(console(), context(), false)),
-        Box::new(Plain::new(console(), context())),
+        Box::new(Plain::new(
+            console(),
+            Blocks::new(context(), Box::new(|_| None)),
+        )),
         Box::new(Dots::new(console(), context())),
         Box::new(Compact::new(console(), context())),
         Box::new(Github::new(
@@ -79,7 +83,7 @@ fn reports(
             GithubStep::default(),
             &files,
         )),
-        Box::new(Ending::new(console(), cases(), true, None)),
+        Box::new(Ending::new(console(), cases(), &context(), true, None)),
         Box::new(Junit::new(
             files.file(&paths[0]).unwrap(),
             "all",

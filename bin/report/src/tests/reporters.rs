@@ -10,6 +10,7 @@ use flotilla_messages::{
 use insta::assert_snapshot;
 
 use super::play;
+use crate::Blocks;
 use crate::files::{ReportFile, ReportLog};
 use crate::why::finding::{AskedTest, TestSearch};
 use crate::why::{RunLabel, TestAnswer};
@@ -40,6 +41,10 @@ impl Write for Screen {
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
+}
+
+fn blocks() -> Blocks {
+    Blocks::new(context(), Box::new(|_| None))
 }
 
 fn context() -> Context {
@@ -119,7 +124,7 @@ fn known() -> Arc<dyn Cases> {
 #[test]
 fn header() {
     assert_snapshot!(shown(
-        |console| Header::new(console, false),
+        |console| Header::new(console, false, false),
         StopReason::Interrupted
     ));
 }
@@ -127,7 +132,7 @@ fn header() {
 #[test]
 fn plain() {
     assert_snapshot!(shown(
-        |console| Plain::new(console, context()),
+        |console| Plain::new(console, blocks()),
         StopReason::Interrupted
     ));
 }
@@ -138,13 +143,14 @@ fn rerun() -> Rerun {
         is_exact: true,
         limit: None,
         unlimited: String::new(),
+        page: None,
     }
 }
 
 #[test]
 fn ending() {
     assert_snapshot!(shown(
-        |console| Ending::new(console, known(), true, Some(rerun())),
+        |console| Ending::new(console, known(), &context(), true, Some(rerun())),
         StopReason::Interrupted
     ));
 }
@@ -152,7 +158,7 @@ fn ending() {
 #[test]
 fn ending_at_the_failure_limit_of_repeated_tests() {
     assert_snapshot!(shown(
-        |console| Ending::new(console, known(), false, None),
+        |console| Ending::new(console, known(), &context(), false, None),
         StopReason::TooManyFailures(6)
     ));
 }
@@ -160,7 +166,7 @@ fn ending_at_the_failure_limit_of_repeated_tests() {
 #[test]
 fn bar() {
     assert_snapshot!(shown(
-        |console| Bar::with_size(console, context(), || (80, 24)),
+        |console| Bar::with_size(console, blocks(), || (80, 24)),
         StopReason::Interrupted
     ));
 }

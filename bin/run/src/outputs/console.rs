@@ -2,21 +2,21 @@
 
 use std::io::{self, IsTerminal};
 
-use flotilla_messages::Reporter;
+use flotilla_history::KnownResults;
+use flotilla_messages::hash::history_key;
+use flotilla_messages::{Outcome, Reporter, TestReport};
 use flotilla_os::terminal::TypedKeys;
 use flotilla_report::terminal::{can_redraw, has_keys};
 use flotilla_report::{
-    Bar, Compact, Console, Context, Dots, Plain, ProgressStyle, Reported, ShowOutput, ShownOutput,
-    Stream, Tap, Verbose,
+    Bar, BlockCount, Blocks, Compact, Console, Context, Dots, Plain, ProgressStyle, Reported,
+    ShowOutput, ShownOutput, Stream, Tap, Verbose, format,
 };
 use flotilla_suites::Repeats;
 
 use crate::request::ConsoleOutput;
 
-/// The number of failures that are all shown in full, unless --show-output is given.
+/// The number of failures that V8's styles show on a terminal, unless --show-output is given.
 const MAX_IN_FULL: usize = 30;
-/// After these, a failure is shown in full unless this many with the same cause were.
-const MAX_PER_CAUSE: usize = 3;
 
 /// Returns standard output as the style of progress wants it.
 pub(super) fn console_of_style(console: &ConsoleOutput) -> Console {
@@ -27,22 +27,39 @@ pub(super) fn console_of_style(console: &ConsoleOutput) -> Console {
     }
 }
 
-/// Creates the reporter that shows the progress.
-pub(super) fn style(console: &ConsoleOutput, context: Context) -> Box<dyn Reporter> {
+/// Whether the first and the last lines say no more than our own styles need. `--verbose` asks for more.
+pub(super) fn is_brief(console: &ConsoleOutput) -> bool {
+    let is_own_style = matches!(
+        console.progress,
+        None | Some(ProgressStyle::Bar | ProgressStyle::Plain | ProgressStyle::None)
+    );
+    is_own_style && !console.verbose
+}
+
+/// Creates the reporter that shows the progress. `known` tells which failures are new.
+pub(super) fn style(
+    console: &ConsoleOutput,
+    context: Context,
+    known: KnownResults,
+) -> Box<dyn Reporter> {
     let out = console_of_style(console);
+    let blocks = Blocks::new(
+        context.clone(),
+        Box::new(move |report| novelty(&known, report)),
+    );
     if shows_bar(console) {
-        return Box::new(Bar::new(out, context));
+        return Box::new(Bar::new(out, blocks));
     }
     let default = if console.no_capture {
-        ProgressStyle::Verbose
+        ProgressStyle::None
     } else {
         ProgressStyle::Plain
     };
     match console.progress.unwrap_or(default) {
         ProgressStyle::Bar | ProgressStyle::Plain | ProgressStyle::Deopts => {
-            Box::new(Plain::new(out, context))
+            Box::new(Plain::new(out, blocks))
         }
-        ProgressStyle::None => Box::new(Plain::new(out, context).without_progress()),
+        ProgressStyle::None => Box::new(Plain::new(out, blocks).without_progress()),
         ProgressStyle::Mono | ProgressStyle::Color => Box::new(Compact::new(out, context)),
         ProgressStyle::Tap => Box::new(Tap::new(out)),
         ProgressStyle::Dots | ProgressStyle::Actions => Box::new(Dots::new(out, context)),
@@ -50,6 +67,21 @@ pub(super) fn style(console: &ConsoleOutput, context: Context) -> Box<dyn Report
         ProgressStyle::Ci => Box::new(Verbose::new(out, context, true)),
         ProgressStyle::Stream => Box::new(Stream::new(out, console.show_output.map(|_| context))),
     }
+}
+
+/// Says whether a failure is new, if its test has run before.
+fn novelty(known: &KnownResults, report: &TestReport) -> Option<String> {
+    let last = known.last(history_key(&report.id))?;
+    let outcome = last.outcome?;
+    Some(match (outcome, last.last_change) {
+        _ if outcome == report.outcome && !last.has_failed => return None,
+        (_, 0) if outcome == report.outcome => format!("Not new: {outcome} since its first run."),
+        (_, since) if outcome == report.outcome => {
+            format!("Not new: {outcome} since {}.", format::date(since))
+        }
+        (Outcome::Pass, _) => "New: it passed in its last run.".into(),
+        _ => format!("New: its last outcome was {outcome}."),
+    })
 }
 
 /// Whether a bar shows the progress: on a terminal where it can be drawn, unless another style was chosen. With
@@ -75,25 +107,25 @@ pub fn keys(console: &ConsoleOutput) -> TypedKeys {
     }
 }
 
-/// Returns whose output is shown, and how many failures in full.
-pub fn shown(console: &ConsoleOutput, repeats: Repeats) -> (ShownOutput, Reported) {
-    let is_own_style = matches!(
-        console.progress,
-        None | Some(ProgressStyle::Bar | ProgressStyle::Plain | ProgressStyle::None)
-    );
-    let is_repeated = repeats.is_several();
-    let reported = match console.show_output {
-        None if is_own_style => {
-            Reported::new(is_repeated, MAX_IN_FULL).with_per_cause(MAX_PER_CAUSE)
-        }
-        // Programs read the styles of V8 and Node, and expect each failure there.
-        None if io::stdout().is_terminal() => Reported::new(is_repeated, MAX_IN_FULL),
-        _ => Reported::new(is_repeated, usize::MAX),
-    };
+/// Returns whose output is shown, and how many failures. A run that `writes_list` of known failures shows that instead.
+pub fn shown(
+    console: &ConsoleOutput,
+    repeats: Repeats,
+    writes_list: bool,
+) -> (ShownOutput, Reported) {
+    // Programs read the styles of V8 and Node, and expect each failure there.
+    let is_limited = console.show_output.is_none() && io::stdout().is_terminal();
+    let limit = if is_limited { MAX_IN_FULL } else { usize::MAX };
     let whose = console.show_output.unwrap_or(ShowOutput::Failed);
     let shown = ShownOutput {
         failed: whose.includes_failed(),
         passed: whose.includes_passed(),
+        blocks: match console.show_output {
+            Some(_) => BlockCount::All,
+            None if writes_list => BlockCount::None,
+            None => BlockCount::Few,
+        },
+        command: console.show_output.is_some() || console.no_capture,
     };
-    (shown, reported)
+    (shown, Reported::new(repeats.is_several(), limit))
 }

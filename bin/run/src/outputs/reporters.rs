@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use flotilla_history::KnownResults;
 use flotilla_messages::{Cases, EventKind, Reporter, RunEnd};
 use flotilla_os::{PathExt, ReadRoot};
 use flotilla_report::record::Encoder;
@@ -15,7 +16,7 @@ use flotilla_report::{
 use flotilla_suites::expectations::may_be_plain_list;
 use flotilla_suites::{Products, Repeats, SETTINGS_FILE, proposed};
 
-use super::console::{console_of_style, style};
+use super::console::{console_of_style, is_brief, style};
 use super::finish::{Finished, finish};
 use super::page::check_output_name;
 use super::recording::Recording;
@@ -85,8 +86,8 @@ impl<'a> Reporters<'a> {
         self.opened(file)
     }
 
-    /// Adds the first lines, and the reporters that show the run while it goes on.
-    pub fn add_progress(&self, repeats: Repeats) {
+    /// Adds the first lines, and the reporters that show the run while it goes on. `known` tells which failures are new.
+    pub fn add_progress(&self, repeats: Repeats, known: KnownResults) {
         let Some(console) = &self.outputs.console else {
             return;
         };
@@ -96,7 +97,11 @@ impl<'a> Reporters<'a> {
         if !console.is_continued && !is_tap {
             self.add(
                 Stage::Live,
-                Header::new(self.console(), console.quiet == Some(true)),
+                Header::new(
+                    self.console(),
+                    console.quiet == Some(true),
+                    is_brief(console),
+                ),
             );
         }
         if console.explain {
@@ -111,7 +116,7 @@ impl<'a> Reporters<'a> {
                 Commands::new(self.console(), context.clone(), Arc::clone(&self.cases)),
             );
         }
-        let mut style = style(console, context.clone());
+        let mut style = style(console, context.clone(), known);
         if console.no_capture {
             style = Box::new(WithoutOutput(style));
         }
@@ -137,14 +142,13 @@ impl<'a> Reporters<'a> {
     }
 
     /// Adds the last lines. `rerun` tells how to run the failed tests again.
-    pub fn add_summary(&self, repeats: Repeats, rerun: Option<Rerun>) {
+    pub fn add_summary(&self, rerun: Option<Rerun>) {
         if let Some(console) = &self.outputs.console {
-            // The failures of repeated tests are summed up by another reporter.
-            let lists_failures = !repeats.is_several();
             let ending = Ending::new(
                 console_of_style(console),
                 Arc::clone(&self.cases),
-                lists_failures,
+                self.context,
+                is_brief(console),
                 rerun,
             );
             self.add(Stage::Summary, ending);
@@ -163,8 +167,10 @@ impl<'a> Reporters<'a> {
             .collect();
         // As in `discard_old`, but only now it is known that there will be scores.
         files.iter().for_each(ReportFile::discard_old);
+        let console = self.outputs.console.as_ref();
+        let has_tables = console.is_some_and(|console| console.quiet != Some(true));
         let scores = Conformance::new(
-            self.console(),
+            has_tables.then(|| self.console()),
             files,
             scorer,
             Arc::clone(&self.cases),

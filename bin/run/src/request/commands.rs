@@ -19,6 +19,18 @@ const MAX_TESTS_LEN: usize = 4000;
 /// The start of the variables that are settings.
 const SETTINGS_PREFIX: &str = "FLOTILLA_RUNNER__";
 
+/// The options that decide where the records of a tree are.
+const RECORD_PLACE: [&str; 8] = [
+    "test-root",
+    "outdir",
+    "arch",
+    "mode",
+    "arch-and-mode",
+    "gn",
+    "buildbot",
+    "sandbox",
+];
+
 /// The settings that stand for values of another one.
 const SHORTHANDS: [&str; 2] = ["no-variants", "exhaustive-variants"];
 
@@ -28,11 +40,7 @@ impl Request {
         let here = self.environment.here.as_deref();
         let mut start = vec![self.typed_program()];
         start.extend(self.selection.options_of_names().words(here));
-        if self.subject.is_root_named {
-            let mut root = OptionList::default();
-            root.single("root", Some(&self.subject.root));
-            start.extend(root.words(here));
-        }
+        start.extend(self.root_words());
         start.extend(self.deciding_words(here));
         let mut machines = self.given(|request| &request.machines, Machines::options);
         if self.machines.network == NetworkUse::Off {
@@ -65,18 +73,39 @@ impl Request {
             unlimited: self.command(&[start, unlimited, end].concat()),
             is_exact,
             limit: NonZeroU64::new(limit.unwrap_or(MAX_FAILURES)),
+            page: self.outputs.record.then(|| self.page_command()),
         }
     }
 
-    /// Returns the command that does something with one test, in the current directory. `options` say what.
-    pub fn test_command(&self, test: &str, options: &[&str]) -> String {
+    /// Returns the command that opens the page of the last run, in the current directory.
+    fn page_command(&self) -> String {
         let here = self.environment.here.as_deref();
-        let mut words = vec![self.typed_program(), test.into()];
-        if self.subject.is_root_named {
-            words.extend(option_words("root", Some(self.subject.root.clone().into())));
-        }
-        words.extend(self.deciding_words(here));
-        words.extend(options.iter().map(OsString::from));
+        let mut words = vec![self.typed_program()];
+        words.extend(["runs", "report", "--open"].map(OsString::from));
+        words.extend(self.root_words());
+        words.extend(self.subject.options_of_sources().words(here));
+        let mut place = self.given(|request| &request.subject, Subject::options);
+        place.keep(&RECORD_PLACE);
+        words.extend(place.words(here));
+        self.command(&words)
+    }
+
+    /// Returns `--root`, if a command in the current directory needs it.
+    fn root_words(&self) -> Vec<OsString> {
+        let mut root = OptionList::default();
+        root.single(
+            "root",
+            Some(&self.subject.root).filter(|_| self.subject.is_root_named),
+        );
+        root.words(self.environment.here.as_deref())
+    }
+
+    /// Returns the command that does something with tests, in the current directory. `last_words` say what.
+    pub fn test_command(&self, last_words: &[&str]) -> String {
+        let mut words = vec![self.typed_program()];
+        words.extend(self.root_words());
+        words.extend(self.deciding_words(self.environment.here.as_deref()));
+        words.extend(last_words.iter().map(OsString::from));
         self.command(&words)
     }
 

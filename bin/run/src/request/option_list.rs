@@ -87,6 +87,11 @@ impl OptionList {
         self.0.retain(|option| !names.contains(&option.name));
     }
 
+    /// Removes all options but these.
+    pub(super) fn keep(&mut self, names: &[&str]) {
+        self.0.retain(|option| names.contains(&option.name));
+    }
+
     /// Returns the names of the options, also of those that have their defaults.
     pub(super) fn names(&self) -> impl Iterator<Item = &'static str> {
         self.0.iter().map(|option| option.name)

@@ -64,7 +64,8 @@ pub(super) fn report_context(
         environment,
         ..
     } = request;
-    let (shows, reported) = shown(console, plan.products.repeats());
+    let writes_list = request.outputs.files.write_expectations.is_some();
+    let (shows, reported) = shown(console, plan.products.repeats(), writes_list);
     // People read this command, so it has the short form where that works: `shell` may be the name of a suite.
     let shell = if has_suite(&left_out::test_root(subject), "shell") {
         helper_commands::SHELL
@@ -102,6 +103,8 @@ pub(super) fn report_context(
         ),
         again: request.again_words(program),
         again_env: request.deciding_variables(),
+        updates_expected: request.outputs.updates_expected,
+        test_command: request.test_command(&[]),
         selection: selection.describe(&plan.selectors),
         shard: selection.shard.map_or((0, 1), Shard::id_and_count),
         framework: request.invocation.framework.as_str(),
@@ -140,7 +143,8 @@ impl<'a> Reporting<'a> {
         let products = &plan.products;
         let mut reporters =
             Reporters::new(outputs, context, cases, report_files(&plan.root, request));
-        reporters.add_progress(products.repeats());
+        let known = plan.for_run.history.as_ref().map(History::known);
+        reporters.add_progress(products.repeats(), known.unwrap_or_default());
         reporters.add_test_files(&request.subject);
         if let Some(scorer) = self.scorer() {
             reporters.add_conformance(scorer);
@@ -152,13 +156,14 @@ impl<'a> Reporting<'a> {
                 LeftOut {
                     tree: Arc::clone(products),
                     coverage_dir,
+                    is_verbose: outputs.is_verbose(),
                 },
             );
         }
         if let Some(warming) = &plan.options.warm {
             reporters.add(Stage::Live, WarmGuard(warming.clone()));
         }
-        reporters.add_summary(products.repeats(), self.rerun());
+        reporters.add_summary(self.rerun());
         // The list comes first, so that no log can take its file and empty it.
         reporters.add_expectations(Some((products, &request.subject)));
         reporters.add_reports();

@@ -9,7 +9,6 @@ use flotilla_messages::{ExitCode, RunEnd, StopReason};
 use flotilla_os::ReadRoot;
 use flotilla_report::record::{Encoder, RecordStore};
 use flotilla_report::{Console, Context, ProgressStyle, Scorer, Tap};
-use flotilla_suites::Repeats;
 
 use super::context::RunContext;
 use super::record::RunRecord;
@@ -47,7 +46,7 @@ pub(super) fn finish(
         end.summary.stopped,
         Some(StopReason::Interrupted | StopReason::Terminated)
     ) {
-        reporters.add_summary(Repeats::Once, None);
+        reporters.add_summary(None);
     }
 
     // A misspelt name should not become the `last` run, unless it has replaced the reports of that one.

@@ -1,6 +1,7 @@
 //! Reports which tests a run leaves out and why, so that nobody mistakes some of the tests for all of them. For suites whose
 //! data is not part of the tree, it says where to get that (`--download-data`).
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -149,21 +150,36 @@ pub struct LeftOut {
     pub tree: Arc<Products>,
     /// The directory to which sanitizers write coverage.
     pub coverage_dir: Option<PathBuf>,
+    /// Whether each reason for skipped tests is named, and not only the largest.
+    pub is_verbose: bool,
 }
 
 impl Reporter for LeftOut {
     fn event(&mut self, event: &Event) {
         if let EventKind::RunFinished(_) = &event.kind {
-            report(&self.tree, self.coverage_dir.as_deref());
+            report(&self.tree, self.coverage_dir.as_deref(), self.is_verbose);
         }
     }
 }
 
-fn report(tree: &Products, coverage_dir: Option<&Path>) {
+fn report(tree: &Products, coverage_dir: Option<&Path>, is_verbose: bool) {
     not_understood(tree.gaps().not_understood);
-    for (reason, tests) in tree.withheld_by_host() {
+    let mut reasons = tree.withheld_by_host();
+    reasons.sort_by_key(|(_, tests)| Reverse(*tests));
+    let others = reasons.split_off(if is_verbose {
+        reasons.len()
+    } else {
+        reasons.len().min(1)
+    });
+    let more: u64 = others.iter().map(|(_, tests)| tests).sum();
+    let more = clause(
+        "; and ",
+        (more > 0).then_some(more),
+        " for other reasons, which -v names",
+    );
+    for (reason, tests) in reasons {
         let tests = counted(tests, "test");
-        notice!("runner: skipped: {tests}: {reason}");
+        notice!("runner: warning: skipped {tests}: {reason}{more}");
     }
     if let Some(dir) = coverage_dir {
         let option = [b"--coverage-dir=", dir.as_os_str().as_encoded_bytes()].concat();

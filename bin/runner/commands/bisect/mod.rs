@@ -91,9 +91,9 @@ pub(super) fn command() -> Command {
         .about("Finds the commit that made tests fail")
         .long_about(None)
         .after_help(
-            "Example:\n  runner bisect mjsunit/array-sort --build 'ninja -C out/x64.release d8' --good main~50\n\n\
-             The options of a run can be given too, such as --shell, --variants or --ssh.\n\
-             Each commit is tested with the tests and settings of the one that is checked out.\n\
+            "Example:\n  runner bisect mjsunit/array-sort --build 'ninja -C out d8' --good main~50\n\n\
+             The options of a run can be given too, such as --shell, --variants or --ssh. \
+             Each commit is tested with the tests and settings of the one that is checked out. \
              The working tree must be clean. It is restored at the end, also after Ctrl-C.\n\n\
              Exit codes:\n  0  the commit was found\n  1  it is one of several that could not be judged\n  \
              2  an invalid option, or nothing to bisect\n  3  interrupted\n  4  terminated\n  5  git failed",

@@ -150,7 +150,27 @@ mod tests {
     #[test]
     fn the_brief_help_fits_a_screen() {
         assert!(BRIEF.lines().count() <= 22);
-        assert!(BRIEF.lines().all(|line| line.len() <= 80));
+    }
+
+    #[test]
+    fn all_help_fits_80_columns() {
+        let mut lines = Vec::from_iter(texts().flat_map(str::lines).map(String::from));
+        let mut commands = vec![whole()];
+        while let Some(command) = commands.pop() {
+            // clap breaks paragraphs well, but would tear the indented tables and examples apart.
+            let text = command
+                .get_after_help()
+                .map(ToString::to_string)
+                .unwrap_or_default();
+            lines.extend(
+                text.lines()
+                    .filter(|line| line.starts_with(' '))
+                    .map(String::from),
+            );
+            commands.extend(command.get_subcommands().cloned());
+        }
+        lines.retain(|line| line.len() > 80);
+        assert!(lines.is_empty(), "{lines:#?}");
     }
 
     #[test]

@@ -45,7 +45,7 @@ Exit codes:
   5  something could not be written";
 
 #[derive(Debug, Parser)]
-#[command(name = "runner runs", bin_name = "runner runs", max_term_width = 110, after_help = AFTER_HELP)]
+#[command(name = "runner runs", bin_name = "runner runs", max_term_width = 80, after_help = AFTER_HELP)]
 #[command(about = "Lists, replays, compares and exchanges recorded runs")]
 struct RunsCli {
     #[command(subcommand)]

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
+use flotilla_history::KnownResults;
 use flotilla_messages::{Cases, EventKind, ExitCode, Rounds};
 use flotilla_report::printable::on_one_line;
 use flotilla_report::record::{RecordError, RunReader, RunRef, RunState};
@@ -112,7 +113,7 @@ pub fn replay(place: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandErr
         read_cases(place, &args.run, &reader)?;
     }
     let repeats = repeats(reader.header().rounds);
-    let (shows, reported) = shown(&args.console(), repeats);
+    let (shows, reported) = shown(&args.console(), repeats, args.write_expectations.is_some());
     let context = Context {
         shows,
         reported,
@@ -174,7 +175,7 @@ fn reporters<'a>(
 ) -> Result<Reporters<'a>, CommandError> {
     let cases: Arc<dyn Cases> = reader.cases();
     let mut reporters = Reporters::new(outputs, context, cases, files);
-    reporters.add_progress(repeats);
+    reporters.add_progress(repeats, KnownResults::default());
     let recorded = reader.cases();
     let labels = Box::new(move |test| recorded.labels(test));
     if let Some(scorer) = Scorer::from_record(reader.info(), labels) {
@@ -182,7 +183,7 @@ fn reporters<'a>(
     } else if !outputs.files.conformance.is_empty() {
         return Err(PlanError::NoConformance.into());
     }
-    reporters.add_summary(repeats, reader.info().rerun.clone().map(Into::into));
+    reporters.add_summary(reader.info().rerun.clone().map(Into::into));
     reporters.add_expectations(None);
     reporters.add_reports();
     reporters.add_logs(false);

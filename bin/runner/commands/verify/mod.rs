@@ -30,9 +30,9 @@ pub fn command() -> Command {
         .override_usage("runner verify [OPTIONS] [TESTS]...")
         .about("Compares the tests that would run with those of the tree's own runner")
         .after_help(
-            "For V8 from 9.8 on (tools/run-tests.py) and Node.js (tools/test.py), with the python3 in PATH. No test runs.\n\
-             Compared are names, variants, arguments, environment, time limits and expected outcomes; the code that judges\n\
-             output is not. Other options of a run can be given too, such as --gc-stress or --node-args.\n\
+            "For V8 from 9.8 on (tools/run-tests.py) and Node.js (tools/test.py), with the python3 in PATH. No test runs. \
+             Compared are names, variants, arguments, environment, time limits and expected outcomes; the code that judges \
+             output is not. Other options of a run can be given too, such as --gc-stress or --node-args. \
              The tree's runner has an hour, or the time of list-timeout in runner.toml.\n\n\
              Exit codes:\n  0  the runners agree, apart from intended differences\n  1  they do not\n  \
              2  an invalid option, or no tree\n  5  the tree cannot be read, or its runner could not be asked",

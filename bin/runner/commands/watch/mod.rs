@@ -1,21 +1,28 @@
 //! `--watch`: runs the tests again whenever anything has changed that they or their selection depend on.
 
+mod keys;
 mod polling;
 
 use flotilla_messages::{ExitCode, StopReason};
 use flotilla_report::Console;
+use flotilla_report::terminal::can_redraw;
 use flotilla_run::{Request, RunContext, RunError, RunRecord, refuse, run_observed, tell_error};
 
-use self::polling::WatchedFiles;
+use self::keys::{Key, Keyboard};
+use self::polling::{Wakeup, WatchedFiles};
 use crate::runner::args::Args;
 use crate::runner::resolve::{Mode, ResolveError, resolve};
 
-/// Runs `first`, and after each change what `args` resolve to then, until a signal comes. `tell` gets the notes about the
+/// The control sequence that clears the screen. What has scrolled away stays.
+const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
+
+/// Runs `first`, and after each change what `args` resolve to then, until a signal or the key `q` comes. `tell` gets the notes about the
 /// settings. Returns the exit code.
 pub fn main(args: &Args, first: &Request, tell: &dyn Fn(String)) -> ExitCode {
     let context = RunContext::new(&first.outputs);
     let mut console = Console::monochrome();
     let mut files = WatchedFiles::default();
+    let mut chosen = args.clone();
     let mut record = round(first, &context, &mut files);
     if is_mistake(&record) {
         return record.conclusion().exit_code;
@@ -24,17 +31,38 @@ pub fn main(args: &Args, first: &Request, tell: &dyn Fn(String)) -> ExitCode {
         if let Some(StopReason::Interrupted | StopReason::Terminated) = record.end.summary.stopped {
             return record.conclusion().exit_code;
         }
-        console.line("Waiting for the engine or a test to change. Press Ctrl-C to stop.");
-        match files.wait_for_change(&context) {
-            Ok(change) => console.line(&format!("\n{change}")),
-            Err(reason) => return reason.signal_exit_code(),
+        // Once the failures are mended, the other tests matter again.
+        if record.conclusion().is_passed() {
+            chosen.clone_from(args);
         }
+        let mut keyboard = Keyboard::new(first);
+        console.line(keyboard.prompt());
+        let wakeup = files.wait_for_change(&context, &mut keyboard);
+        drop(keyboard);
+        let mut title = match wakeup {
+            Err(reason) => return reason.signal_exit_code(),
+            Ok(Wakeup::Key(Key::Quit)) => return record.conclusion().exit_code,
+            Ok(Wakeup::Key(key)) => {
+                match key {
+                    Key::Failures => chosen.control.rerun_failed = Some(None),
+                    Key::All => chosen.control.rerun_failed = None,
+                    Key::Again | Key::Quit => {}
+                }
+                "Running again.".to_owned()
+            }
+            Ok(Wakeup::Change(change)) => change,
+        };
+        if chosen.control.rerun_failed.is_some() {
+            title.push_str(" Only the failures run.");
+        }
+        let start = if can_redraw() { CLEAR_SCREEN } else { "\n" };
+        console.write_after(start, format!("{title}\n").as_bytes());
         // No round begins, so the reports stay those of the last one.
         if let Err(error) = first.environment.program.path() {
             tell_error(&error);
             return ExitCode::Broken;
         }
-        let resolved = resolve(args, &Mode::Watch, &first.environment, tell);
+        let resolved = resolve(&chosen, &Mode::Watch, &first.environment, tell);
         record = match resolved.map_err(ResolveError::from) {
             Ok(mut request) if request.subject.root == first.subject.root => {
                 request.outputs.opens_html = false;

@@ -24,6 +24,8 @@ use flotilla_run::{Intent, Plan, Request, RunContext, RunError, RunRecord, Stop}
 use flotilla_suites::SETTINGS_FILE;
 use walkdir::{DirEntry, WalkDir};
 
+use super::keys::{Key, Keyboard};
+
 /// The shortest time between two looks at the files.
 const MIN_INTERVAL: Duration = Duration::from_millis(200);
 /// Looking at the files of each kind takes at most one part in this many of a processor's time.
@@ -40,6 +42,14 @@ const MAX_COMPARED_BYTES: u64 = 1 << 20;
 
 /// The state of files; `None` for one that does not exist.
 type Stamps = BTreeMap<PathBuf, Option<FileStamp>>;
+
+/// What ends the wait for the next round.
+pub enum Wakeup {
+    /// Something has changed, as this sentence says.
+    Change(String),
+    /// The user has pressed a key.
+    Key(Key),
+}
 
 /// The files of the last round.
 #[derive(Default)]
@@ -154,11 +164,15 @@ impl WatchedFiles {
         relative.unwrap_or(file).display().to_string()
     }
 
-    /// Waits until a round is due and no file is being written any more. Returns a sentence that says what has changed.
+    /// Waits until a round is due and no file is being written any more, or until a key is pressed.
     ///
     /// # Errors
     /// The meaning of a signal that came first.
-    pub fn wait_for_change(&mut self, context: &RunContext) -> Result<String, StopReason> {
+    pub fn wait_for_change(
+        &mut self,
+        context: &RunContext,
+        keyboard: &mut Keyboard,
+    ) -> Result<Wakeup, StopReason> {
         let mut seen = self.stamps.clone();
         let mut last_change = Instant::now();
         let mut suites = SuitePoll::new();
@@ -188,7 +202,7 @@ impl WatchedFiles {
                     self.following_rounds = 0;
                 }
                 self.stamps = seen;
-                return Ok(change);
+                return Ok(Wakeup::Change(change));
             }
             if seen == self.stamps && suites.has_settled_change(&self.files) {
                 let is_later = suites.changes > 1;
@@ -198,10 +212,14 @@ impl WatchedFiles {
                     if is_later {
                         self.following_rounds = 0;
                     }
-                    return Ok("The selected tests have changed.".into());
+                    return Ok(Wakeup::Change("The selected tests have changed.".into()));
                 }
             }
-            std::thread::sleep(pause);
+            if let Some(key) = keyboard.wait(pause) {
+                self.stamps = seen;
+                self.following_rounds = 0;
+                return Ok(Wakeup::Key(key));
+            }
         }
     }
 

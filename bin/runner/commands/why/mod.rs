@@ -48,12 +48,12 @@ const VISIBLE: &[&str] = option_ids!(WhyCommand: peers, json, run.tree.root, run
     run.settings.mode, run.settings.shell, run.settings.variants, run.settings.expectations);
 
 const AFTER_HELP: &str = "\
-TEST is one test, named as for a run: mjsunit/array-sort, 'mjsunit/array-sort (stress)' or its path.
+TEST is one test, named as for a run: mjsunit/array-sort, 'mjsunit/array-sort (stress)' or its path. \
 Without TEST, the answer is about the first failure of the last run, or else about its machines.
 
 RUN is a run number from 'runner runs list', last, last~N or a file [default: the last run with TEST].
 
-Rules, flags and variants are read from the current tree, with the options of the run.
+Rules, flags and variants are read from the current tree, with the options of the run. \
 Any option of a run can be given here, to see what it would change.
 
 Exit codes:

@@ -330,3 +330,37 @@ proptest! {
         prop_assert!(!reason.contains(char::is_control) && reason.chars().count() <= 2 * MAX_MESSAGE);
     }
 }
+
+#[test]
+fn the_errors_of_deno_bun_njs_and_compilers_are_reasons() {
+    assert_reasons(&[
+        (
+            "\x1b[0m\x1b[1m\x1b[31merror\x1b[0m: Uncaught (in promise) TypeError: k.boil is not a function\n\
+             k.boil();\n\x1b[31m  ^\x1b[0m\n    at f (file:///r/test/a.js:3:29)\n",
+            "test/a.js:3: TypeError: k.boil is not a function",
+        ),
+        (
+            "error: Uncaught AssertionError: Unequal:\n\n1 !== 2\n\nassert(1, 2)\n^\n    at file:///r/test/a.js:4:1\n",
+            "test/a.js:4: AssertionError: Unequal: 1 !== 2",
+        ),
+        (
+            "1 | throw new Error('plain')\n              ^\nerror: plain\n      at /r/test/a.js:1:11\n\nBun v1.5.0 (Linux x64)\n",
+            "test/a.js:1: plain",
+        ),
+        (
+            "2 | assert(1, 2)\n    ^\nAssertionError: Unequal:\n\n1 !== 2\n\n generatedMessage: true,\n     actual: 1,\n\n      \
+             at <anonymous> (/r/test/a.js:2:19)\n\nBun v1.5.0 (Linux x64)\n",
+            "test/a.js:2: AssertionError: Unequal: 1 !== 2",
+        ),
+        (
+            "/r/x.c:3: warning: unused\n/r/x.c:16: error: lvalue expected\n/r/x.c:17:2: error: another\n",
+            "x.c:16: error: lvalue expected",
+        ),
+    ]);
+    let mut njs = Failed::new("");
+    njs.why = "uncaught SyntaxError: Invalid flags in /r/harness/helpers.js:10".into();
+    assert_eq!(
+        njs.reason(),
+        "harness/helpers.js:10: uncaught SyntaxError: Invalid flags"
+    );
+}

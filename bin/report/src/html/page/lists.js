@@ -79,12 +79,15 @@ class VirtualList {
 const withOthers = (row) => [row, ...(row.others ?? [])];
 const countOf = (rows) => sum(rows, (row) => withOthers(row).length);
 
+/** Removes `FILE:LINE: ` from a reason. A row has the test's name already, and would have no room for the message. */
+const withoutPlace = (reason) => reason?.replace(/^\S+:\d+: (uncaught )?/, "");
+
 function testRow(test) {
   const variants = withOthers(test).map((one) => one.variant).filter(Boolean).join(" | ");
   return [
     shortName(test),
     badge(test.verdict),
-    h("span.second", [variants, test.change ?? test.message].filter(Boolean).join(" · ")),
+    h("span.second", [variants, test.change ?? withoutPlace(test.message)].filter(Boolean).join(" · ")),
     h("span.second.number", test.time > 0 && duration(test.time)),
   ];
 }

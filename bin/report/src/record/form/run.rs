@@ -96,6 +96,8 @@ forms! {
         again_argv: Vec<String>,
         /// The variables with settings that belong before these words.
         again_env: BTreeMap<String, String>,
+        /// The shortest command that runs a test again in `cwd`, before its name.
+        test_command: String,
         /// How to run the failed tests again.
         rerun: Option<RerunForm>,
         /// The directory of `--keep-compiled`.
@@ -150,6 +152,8 @@ forms! {
     } optional {
         /// The number of failures that ends `command`.
         limit: Option<NonZeroU64>,
+        /// The command that opens the page of the run.
+        page: Option<String>,
     }
 
     /// A build under test.
@@ -216,7 +220,8 @@ same_fields!(
         command,
         unlimited,
         is_exact,
-        limit
+        limit,
+        page
     }
 );
 

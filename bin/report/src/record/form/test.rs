@@ -413,6 +413,8 @@ forms! {
         es5id: Option<String>,
         /// The test's section of the sixth edition.
         es6id: Option<String>,
+        /// Whether the test expects an error.
+        is_negative: bool,
     }
 }
 
@@ -617,7 +619,8 @@ same_fields!(
         features,
         esid,
         es5id,
-        es6id
+        es6id,
+        is_negative
     }
 );
 same_fields!(SourceExcerpt, SourceForm { first_line, text });

@@ -1,0 +1,145 @@
+//! When blocks are printed, and what they keep of the output of real engines.
+
+use std::time::SystemTime;
+
+use flotilla_messages::{Captured, Exit, Outcome, Output, Place, RunEnd, RunStats, StopReason};
+
+use super::*;
+
+fn console() -> Console {
+    Console::over(std::io::sink(), false)
+}
+
+fn blocks() -> Blocks {
+    Blocks::new(Context::for_tests(), Box::new(|_| None))
+}
+
+fn failure(name: &str, why: &str, stderr: &str) -> TestReport {
+    let output = Output {
+        exit: Exit::Code(1),
+        stderr: Captured::whole(stderr),
+        ..Output::default()
+    };
+    TestReport {
+        outcome: Outcome::Fail,
+        as_expected: false,
+        why: Some(why.into()),
+        output: Some(output),
+        ..TestReport::for_tests(name)
+    }
+}
+
+fn tell(blocks: &mut Blocks, kind: EventKind) -> String {
+    let event = Event {
+        at: SystemTime::UNIX_EPOCH,
+        elapsed: Duration::ZERO,
+        stats: RunStats::default(),
+        kind,
+    };
+    blocks.event(&event, &console())
+}
+
+fn fail(blocks: &mut Blocks, report: TestReport) {
+    assert_eq!(tell(blocks, EventKind::Finished(Box::new(report))), "");
+}
+
+fn end(blocks: &mut Blocks) -> String {
+    let end = RunEnd::unstarted(StopReason::Interrupted, Duration::ZERO, None);
+    tell(blocks, EventKind::RunFinished(Box::new(end)))
+}
+
+fn tick(blocks: &mut Blocks, elapsed: Duration, running: &[&str]) -> String {
+    let running = running.iter().map(|name| RunningTest {
+        name: TestReport::for_tests(name).name,
+        place: Place::Local,
+        since: Duration::ZERO,
+        timeout: Duration::ZERO,
+    });
+    let status = RunStatus {
+        at: SystemTime::UNIX_EPOCH,
+        elapsed,
+        stats: RunStats::default(),
+        running: running.collect(),
+        peers: 0,
+    };
+    blocks.tick(&status, &console())
+}
+
+fn block_of(why: &str, stderr: &str) -> String {
+    let mut blocks = blocks();
+    fail(&mut blocks, failure("a", why, stderr));
+    end(&mut blocks)
+}
+
+#[test]
+fn a_long_run_prints_a_block_once_its_file_has_ended() {
+    let mut blocks = blocks();
+    fail(&mut blocks, failure("a", "broken", ""));
+    assert_eq!(tick(&mut blocks, HOLD_TIME / 2, &[]), "");
+    assert_eq!(tick(&mut blocks, HOLD_TIME, &["a"]), "");
+    assert!(tick(&mut blocks, HOLD_TIME, &["b"]).contains("broken"));
+    assert_eq!(end(&mut blocks), "");
+}
+
+#[test]
+fn the_largest_cause_gets_a_block_although_it_comes_late() {
+    let mut blocks = blocks();
+    for name in ["a", "b", "c", "d"] {
+        fail(&mut blocks, failure(name, &format!("{name} is broken"), ""));
+    }
+    assert_eq!(
+        tick(&mut blocks, HOLD_TIME, &[]).matches("FAIL").count(),
+        SAMPLED_CAUSES
+    );
+    for number in 0..1000 {
+        fail(&mut blocks, failure(&number.to_string(), "no classes", ""));
+    }
+    assert!(blocks.held.len() <= MAX_BLOCKS);
+    insta::assert_snapshot!(end(&mut blocks));
+}
+
+#[test]
+fn a_message_of_several_lines_keeps_them_and_appears_once() {
+    let stderr = "warming up
+AssertionError [ERR_ASSERTION]: Expected values to be strictly deep-equal:
++ actual - expected
+
+  {
++   b: 2
+-   b: 3
+  }
+    at check (/root-of-tree/lib/check.js:9:1)
+    at Object.<anonymous> (/root-of-tree/test/a.js:1:19)
+    at Module._compile (node:internal/modules/cjs/loader:1521:14)
+    at run (file:///tmp/flo-f89faccf/compiled-1/.flotilla-compiled.js:244:27)
+    at node:internal/main/run_main_module:28:49 {
+  generatedMessage: true,
+  operator: 'deepStrictEqual'
+}
+
+Node.js v20.20.2";
+    let why = "test/a.js:1: AssertionError [ERR_ASSERTION]: Expected values to be strictly deep-equal: \
+               + actual - expected { + b: 2 - b: 3 }";
+    insta::assert_snapshot!(block_of(why, stderr));
+}
+
+#[test]
+fn each_stack_of_a_sanitizer_keeps_its_top() {
+    let stderr = "=================================================================
+==7==ERROR: AddressSanitizer: heap-use-after-free on address 0x6020
+READ of size 4 at 0x6020 thread T0
+    #0 0x5501 in js_free_value /root-of-tree/src/vm.c:12
+    #1 0x5502 in main /root-of-tree/src/main.c:3:7
+    #2 0x7f03 in __libc_start_main ../csu/libc-start.c:360
+
+freed by thread T0 here:
+    #0 0x7f04 in __interceptor_free ../../libsanitizer/asan_malloc_linux.cpp:52
+    #1 0x5505 in js_collect /elsewhere/gc.c:99
+
+SUMMARY: AddressSanitizer: heap-use-after-free /root-of-tree/src/vm.c:12 in js_free_value
+Shadow bytes around the buggy address:";
+    insta::assert_snapshot!(block_of(
+        "src/vm.c:12: AddressSanitizer: heap-use-after-free",
+        stderr
+    ));
+}

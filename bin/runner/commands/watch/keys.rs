@@ -1,0 +1,90 @@
+//! The keys of `--watch`, while it waits.
+
+use std::time::{Duration, Instant};
+
+use flotilla_os::process::RunId;
+use flotilla_os::process::reaper::ReaperGuard;
+use flotilla_os::terminal::TypedKeys;
+use flotilla_run::Request;
+use flotilla_run::helper_commands::reaper_command;
+use flotilla_run::outputs::keys;
+
+/// The time between two looks at the keyboard.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// What the user asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Key {
+    /// The same tests again.
+    Again,
+    /// Only the tests that have failed, until they pass.
+    Failures,
+    /// All tests that the command line selects.
+    All,
+    /// The end.
+    Quit,
+}
+
+/// The keyboard. Keys are neither echoed nor passed to the shell while this value lives.
+pub struct Keyboard {
+    /// The reaper restores the terminal if this process is killed. `None` if there is no terminal.
+    reaper: Option<ReaperGuard>,
+}
+
+impl Keyboard {
+    /// Takes over the terminal, if a run of this request would.
+    pub fn new(request: &Request) -> Self {
+        let mut keyboard = Self { reaper: None };
+        if request.outputs.console.as_ref().map(keys) == Some(TypedKeys::Read)
+            && let Ok(program) = request.environment.program.path()
+        {
+            let command = reaper_command(program);
+            keyboard.reaper = ReaperGuard::spawn(&command, &RunId::random(), None, TypedKeys::Read)
+                .inspect_err(|error| log::warn!("keys have no effect: {error}"))
+                .ok();
+        }
+        // The first look changes the terminal's modes, so that no key is lost once the prompt is there.
+        keyboard.wait(Duration::ZERO);
+        keyboard
+    }
+
+    /// Returns the lines that say what happens next.
+    pub fn prompt(&self) -> &'static str {
+        match self.reaper {
+            Some(_) => {
+                "Waiting for the engine or a test to change.\nEnter: again   f: only failures   a: all   q: quit"
+            }
+            None => "Waiting for the engine or a test to change. Press Ctrl-C to stop.",
+        }
+    }
+
+    /// Waits for a key, at most for `patience`.
+    pub fn wait(&mut self, patience: Duration) -> Option<Key> {
+        let start = Instant::now();
+        loop {
+            let typed = self.reaper.as_mut().map(ReaperGuard::read_keys);
+            for byte in typed.unwrap_or_default() {
+                match byte {
+                    b'\n' | b'\r' | b'r' => return Some(Key::Again),
+                    b'f' => return Some(Key::Failures),
+                    b'a' => return Some(Key::All),
+                    b'q' => return Some(Key::Quit),
+                    _ => {}
+                }
+            }
+            if start.elapsed() >= patience {
+                return None;
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+    }
+}
+
+impl Drop for Keyboard {
+    fn drop(&mut self) {
+        if let Some(mut reaper) = self.reaper.take() {
+            reaper.restore_terminal();
+            reaper.dismiss();
+        }
+    }
+}
