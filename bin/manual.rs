@@ -168,10 +168,8 @@ pub fn write_pages(
         let generated = tempfile::tempdir()?;
         clap_mangen::generate_to(command, generated.path())?;
         let generated = ReadRoot::unconfined(generated.path());
-        // A directory with the default name may have come with a tree.
-        if dir == Path::new(DEFAULT_DIR) && dir.is_symlink() {
-            return Err(io::Error::other("it is a link; name its target"));
-        }
+        // The current directory may be a stranger's tree, which has brought its links.
+        ReadRoot::confined(Path::new("."), [])?.check_named(dir)?;
         flotilla_os::create_dirs(dir)?;
         let pages = WriteRoot::open(dir)?;
         for entry in generated.list("")? {

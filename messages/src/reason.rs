@@ -84,7 +84,8 @@ const BRACKETS: [(char, char); 3] = [('"', '"'), ('<', '>'), ('«', '»')];
 fn without_values(mut text: &str) -> String {
     let is_comparison = text
         .split(' ')
-        .any(|word| word.eq_ignore_ascii_case("expected"));
+        .any(|word| word.eq_ignore_ascii_case("expected"))
+        || text.starts_with("unexpected line ");
     let mut result = String::new();
     while let Some(next) = text.chars().next() {
         // A `<` before a blank is an operator, as in `CHECK(a < b)`.

@@ -468,3 +468,50 @@ fn a_tree_cannot_get_around_the_sandbox() {
         says(&inside(&tree, &["--debugger=true"]), 2, &[why]);
     }
 }
+
+#[test]
+fn the_live_output_of_an_untrusted_tree_cannot_control_the_terminal() {
+    let tree = Fixture::with(&[("a", r"printf '\033]0;title\007'")]);
+    let ran = inside(&tree, &["--untrusted-tree", "--no-capture"]);
+    says(&ran, 0, &[r"\x1b]0;title"]);
+}
+
+#[test]
+fn no_record_is_read_and_no_manual_written_through_a_link_of_the_tree() {
+    let [tree, outside] = [passing(), passing()];
+    says(&inside(&outside, &["--events=run.ndjson"]), 0, &[]);
+    symlink(outside.root(), tree.path("link")).unwrap();
+    let rerun = ["--untrusted-tree", "--rerun-failed=link/run.ndjson"];
+    says(&inside(&tree, &rerun), 2, &["link/run.ndjson"]);
+
+    let mut man = tree.in_environment(runner_path());
+    man.current_dir(tree.root()).args(["man", "link"]);
+    assert!(!man.output().unwrap().status.success());
+    assert!(!outside.path("runner.1").exists());
+}
+
+#[test]
+fn a_test_root_that_becomes_a_link_lets_no_update_leave_the_tree() {
+    let [tree, outside] = [Fixture::empty(), Fixture::empty()];
+    outside.file("victim", "original");
+    // The path is in the tree, but does not begin with the root.
+    let name = |dir: &Fixture| dir.root().file_name().unwrap().to_owned();
+    let test_root = outside.path("..").join(name(&tree)).join("test");
+    let expected = test_root.join("victim");
+    let suite = "kind = 'files'\nfiles = '*.sh'\ncommand = 'sh {file}'";
+    tree.file(
+        "test/s/suite.toml",
+        format!("{suite}\n[judge]\nexpected = '{}'", expected.display()),
+    );
+    tree.file("test/victim", "old");
+    let swap = format!(
+        "mv test old; ln -s {} test; echo new",
+        outside.root().display()
+    );
+    tree.file("test/s/a.sh", swap);
+
+    let test_root = format!("--test-root={}", test_root.display());
+    let ran = inside(&tree, &["--untrusted-tree", "--update", &test_root]);
+    assert!(ran.all().contains("out of the tree"), "{}", ran.all());
+    assert_eq!(fs::read(outside.path("victim")).unwrap(), b"original");
+}

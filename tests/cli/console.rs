@@ -180,6 +180,16 @@ fn a_terminal_gets_the_engines_command_on_request() {
 }
 
 #[test]
+fn a_checkout_outside_the_root_has_its_lines_and_its_page() {
+    let names = Vec::from_iter((0..12).map(|number| number.to_string()));
+    let tests = Vec::from_iter(names.iter().map(|name| (&**name, WRONG_SIZE)));
+    let [outside, here] = [checkout(&tests), Fixture::empty()];
+    let option = format!("--test262={}", outside.root().display());
+    let ran = in_pipe(&here, &[&option]);
+    says(&ran, 1, &["map.set(-0", "runs report --open --root "]);
+}
+
+#[test]
 fn a_block_says_whether_its_failure_is_new() {
     let tree = scripts("", &[("a", "")]);
     says(&in_pipe(&tree, &[]), 0, &[]);

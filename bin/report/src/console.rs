@@ -115,15 +115,25 @@ impl Console {
     /// Returns a line behind `indent`, broken between words where the terminal ends. No word is broken, so that names can
     /// be copied. In a pipe, the line stays whole for those who search it.
     pub fn wrapped(&self, indent: &str, line: &str) -> String {
-        let options = textwrap::Options::new(self.columns().unwrap_or(usize::MAX))
-            .initial_indent(indent)
-            .subsequent_indent(indent)
-            .break_words(false)
-            .word_splitter(textwrap::WordSplitter::NoHyphenation);
         if line.is_empty() {
             return String::new();
         }
-        textwrap::fill(line, options)
+        textwrap::fill(line, self.wrapping(indent).initial_indent(indent))
+    }
+
+    /// Returns a text whose lines are broken in the same way. The further rows of each begin after `hanging` columns.
+    pub fn fitted(&self, hanging: usize, text: &str) -> String {
+        if self.columns().is_none() {
+            return text.to_owned();
+        }
+        textwrap::fill(text, self.wrapping(&" ".repeat(hanging)))
+    }
+
+    fn wrapping<'a>(&self, indent: &'a str) -> textwrap::Options<'a> {
+        textwrap::Options::new(self.columns().unwrap_or(usize::MAX))
+            .subsequent_indent(indent)
+            .break_words(false)
+            .word_splitter(textwrap::WordSplitter::NoHyphenation)
     }
 
     /// Writes `text` and a newline.

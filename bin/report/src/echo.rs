@@ -45,9 +45,11 @@ impl Reporter for Commands {
 }
 
 /// Passes what tests print on to this process's own streams, below a heading for each test. Nothing is changed but what
-/// GitHub Actions would obey.
+/// GitHub Actions would obey, and the control sequences of a tree that is not trusted.
 #[derive(Debug)]
 pub struct PassOn {
+    /// Whether the tests may control the terminal.
+    is_trusted: bool,
     /// Whether the last line has no end yet.
     in_line: AtomicBool,
     /// Whether the test has printed control sequences: its colours must end with it.
@@ -56,18 +58,18 @@ pub struct PassOn {
     github: Option<[Mutex<CommandBreaker>; 2]>,
 }
 
-impl Default for PassOn {
-    fn default() -> Self {
+impl PassOn {
+    /// Creates a viewer for the tests of a tree that `is_trusted`, or is not.
+    pub fn new(is_trusted: bool) -> Self {
         let github = is_in_github_actions().then(Default::default);
         Self {
+            is_trusted,
             in_line: AtomicBool::default(),
             colored: AtomicBool::default(),
             github,
         }
     }
-}
 
-impl PassOn {
     fn write(&self, to: PrintedTo, bytes: &[u8]) {
         let broken = self.github.as_ref().map(|[stdout, stderr]| {
             let stream = if to == PrintedTo::Stdout {
@@ -107,7 +109,11 @@ impl OutputViewer for PassOn {
     }
 
     fn prints(&self, to: PrintedTo, bytes: &[u8]) {
-        self.write(to, bytes);
+        if self.is_trusted {
+            self.write(to, bytes);
+        } else {
+            self.write(to, printable(bytes, true).as_bytes());
+        }
     }
 
     fn ends(&self) {

@@ -36,6 +36,8 @@ pub struct Ending {
     is_brief: bool,
     /// Whether the failures have gone to a list of known ones.
     writes_list: bool,
+    /// Whether the run has accepted the outputs of its failures.
+    updates_expected: bool,
     /// How to run the failed tests again, if that is known.
     rerun: Option<Rerun>,
     skips: Skips,
@@ -100,6 +102,7 @@ impl Ending {
             failed,
             is_brief,
             writes_list: context.shows.blocks == BlockCount::None,
+            updates_expected: context.updates_expected,
             rerun,
             skips: Skips::default(),
             leaks: Vec::new(),
@@ -115,7 +118,10 @@ impl Ending {
         let mut lines = self.failures(end);
         let mut flaky: Vec<&FlakyTest> = end.flaky.iter().collect();
         flaky.sort_by(|a, b| a.name.cmp(&b.name));
-        lines.extend(flaky.into_iter().map(flaky_line));
+        lines.extend(flaky.into_iter().take(MAX_NAMED).map(flaky_line));
+        if let more @ 1.. = end.flaky.len().saturating_sub(MAX_NAMED) {
+            lines.push(format!("  ... and {more} more flaky"));
+        }
         let counts = &end.summary.counts;
         if !self.is_brief || counts.skipped == counts.finished() {
             lines.extend(self.skips.lines());
@@ -199,7 +205,8 @@ impl Ending {
 
     /// Returns how to see all failed tests, if there are many, and how to run them again.
     fn again(&self, end: &RunEnd) -> Vec<String> {
-        let Some(failed) = self.failed.as_ref().filter(|_| !self.writes_list) else {
+        let are_settled = self.writes_list || self.updates_expected;
+        let Some(failed) = self.failed.as_ref().filter(|_| !are_settled) else {
             return Vec::new();
         };
         let mut lines = Vec::new();

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use flotilla_messages::name::typed;
 use flotilla_messages::{Outcome, Place, TestName, TestReport};
 use flotilla_suites::TEST262;
+use unicode_width::UnicodeWidthStr;
 
 use crate::blocks::MAX_BLOCKS;
 use crate::console::{Console, Style};
@@ -165,11 +166,13 @@ pub fn heading(verdict: &str, names: &[TestName], console: &Console) -> String {
             (typed(&first.path()).into_owned(), format!(" [{labels}]"))
         }
     };
+    // The name stays beside its verdict, however long it is.
+    let width = 2 + verdict.width() + name.width() + labels.width();
+    let fits = console.columns().is_none_or(|columns| width <= columns);
+    let gap = if fits || labels.is_empty() { "" } else { "\n " };
     let verdict = console.styled(Style::Verdict, verdict);
-    format!(
-        "{verdict}  {}{labels}",
-        console.styled(Style::Strong, &name)
-    )
+    let name = console.styled(Style::Strong, &name);
+    format!("{verdict}  {name}{gap}{labels}")
 }
 
 /// Returns the words that tell a test from the others of its file.

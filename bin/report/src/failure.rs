@@ -264,9 +264,15 @@ pub fn cause(report: &TestReport) -> String {
     format!("{}{compared}{cause}", report.verdict())
 }
 
-/// Returns an error without the word by which the judge of test262 says that it has ended the test.
+/// Returns an error without the words by which the judge or the harness of test262 says that it has ended the test.
 pub fn without_uncaught(message: &str) -> &str {
-    message.strip_prefix("uncaught ").unwrap_or(message)
+    // The harness puts this type before an error that has no name, such as a Test262Error.
+    let twice = message.strip_prefix("Test262:AsyncTestFailure:Test262Error: ");
+    twice
+        .filter(|rest| rest.starts_with("Test262Error: "))
+        .or_else(|| message.strip_prefix("Test262:AsyncTestFailure:"))
+        .or_else(|| message.strip_prefix("uncaught "))
+        .unwrap_or(message)
 }
 
 /// Returns the option that gives a command the seed of a failed test, unless it has one. Otherwise it would draw another

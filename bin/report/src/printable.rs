@@ -12,6 +12,8 @@ use std::io::{self, IsTerminal};
 
 use flotilla_messages::untrusted::{is_harmful, push_escaped, with_bytes_shown};
 
+use crate::console::Console;
+
 /// The sequence that resets colours.
 const RESET: &str = "\x1b[0m";
 
@@ -63,6 +65,10 @@ pub fn for_stderr(text: &str) -> Cow<'_, str> {
     let text = printable(text.as_bytes(), false);
     if is_in_github_actions() {
         Cow::Owned(without_commands(&text))
+    } else if io::stderr().is_terminal() {
+        // Further lines are commands or quotations, which stay whole.
+        let (first, rest) = text.split_at(text.find('\n').unwrap_or(text.len()));
+        Cow::Owned(Console::monochrome().fitted(4, first) + rest)
     } else {
         text
     }

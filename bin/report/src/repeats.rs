@@ -9,6 +9,8 @@ use flotilla_suites::Repeats as Repeating;
 use crate::console::Console;
 use crate::format::counted;
 
+/// Maximum number of tests that are named.
+const MAX_TESTS: usize = 30;
 /// Maximum number of seeds named per test.
 const MAX_SEEDS: usize = 10;
 
@@ -109,8 +111,12 @@ impl Repeats {
 
         let mut lines: Vec<String> = failed
             .iter()
+            .take(MAX_TESTS)
             .map(|(failed, runs)| failed.line(*runs))
             .collect();
+        if let more @ 1.. = failed.len().saturating_sub(MAX_TESTS) {
+            lines.push(format!("  ... and {more} more; --html=FILE has all."));
+        }
         let clean = self.tests.len() - failed.len();
         if clean > 0 {
             lines.push(format!(

@@ -138,8 +138,8 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     }
     text.push_str("\nNext:\n");
     for (step, why) in project.next_steps(&root) {
-        let line = format!("{step:50} # {why}");
-        text.push_str(&format!("  {}\n", untrusted_text(line, LONG)));
+        let [step, why] = [step, why].map(|words| untrusted_text(words, LONG));
+        text.push_str(&format!("  {step}\n      {why}\n"));
     }
     print(&text)?;
     Ok(ExitCode::Success)

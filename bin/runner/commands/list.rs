@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt::Write as _;
-use std::io::{self, BufWriter, Write};
+use std::io::{self, BufWriter, IsTerminal, Write};
 use std::path::Path;
 use std::sync::mpsc;
 use std::thread;
@@ -14,7 +14,7 @@ use flotilla_messages::{
     Arg, CaseId, Cases, ExitCode, Forecast, Judge, NodeJudge, ProcessSetup, RunHeader, Skip,
     TestCase, history_key,
 };
-use flotilla_report::printable::for_stdout;
+use flotilla_report::printable::{for_stdout, printable};
 use flotilla_run::plan::{HeaderParts, PrintedNames, header};
 use flotilla_run::request::LastRun;
 use flotilla_run::tree::left_out::REFUSED;
@@ -473,6 +473,9 @@ fn sources(tree: &Products) -> io::Result<()> {
         let shown = typed(&name);
         writeln!(out, "--- begin source: {shown} ---")?;
         match tree.source(listed.id) {
+            Ok(source) if io::stdout().is_terminal() => {
+                out.write_all(printable(&source, false).as_bytes())?;
+            }
             Ok(source) => out.write_all(&source)?,
             Err(error) => writeln!(out, "{error}")?,
         }

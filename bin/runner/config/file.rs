@@ -173,7 +173,7 @@ fn open(root: &ReadRoot, path: &Path) -> io::Result<Option<(File, Metadata)>> {
 /// A setting that a tree's file may not have.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "{key} {source}; if you agree with it, move it to the command line, the environment or ~/.config/flotilla/runner.toml"
+    "{key} {source}; if you agree with this setting, move it from the file to the command line, the environment or ~/.config/flotilla/runner.toml"
 )]
 pub struct RefusedSetting {
     key: String,

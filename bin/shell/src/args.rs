@@ -5,28 +5,28 @@ use std::path::{Path, PathBuf};
 
 /// The text of `runner shell --help`.
 pub const HELP: &str = "\
-Runs JavaScript files in the built-in shell: QuickJS with d8's options and functions.
+Runs JavaScript in the built-in shell: QuickJS with d8's options and functions.
 
 Usage: runner shell [FLAGS] FILES... [-- ARGUMENTS...]
 
-Files run in order in one realm: *.mjs as modules, all others as scripts in sloppy mode.
+Files run in order in one realm: *.mjs as modules, all others as sloppy scripts.
 
   -e CODE                        Run CODE; its position among the files counts
   --module FILE                  Run FILE as a module, whatever its name
-  --throws                       Exit with 0 only if there is an uncaught exception
+  --throws                       Exit with 0 only after an uncaught exception
   --ignore-unhandled-promises    Ignore unhandled promise rejections
   --use-strict                   Run scripts in strict mode
   --expose-gc[-as=NAME]          Define gc(), or NAME()
   --no-arguments                 Do not define the global `arguments`
-  --test262                      Define $262, and report uncaught errors in test262's form
+  --test262                      Define $262, and report errors as test262 does
   --isolate                      Run the files that follow in a new realm
   -- ARGUMENTS...                Set the global `arguments`
   -h, --help                     Print help
 
 Other flags, such as V8's, are ignored.
 
-Functions: print write printErr console.log load read readbuffer readline quit version setTimeout
-performance.now, and gc with --expose-gc.
+Functions: print write printErr console.log load read readbuffer readline
+quit version setTimeout performance.now, and gc with --expose-gc.
 
 Exit codes:
   0  success

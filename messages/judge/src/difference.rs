@@ -22,6 +22,8 @@ use crate::{checks, lines, node, template};
 const MAX_COMPARED_LINES: usize = 1000;
 /// Maximum number of characters shown of a line.
 const SHOWN_CHARS: usize = 400;
+/// Characters of context before a difference that is far down a line.
+const CONTEXT_CHARS: usize = 30;
 /// Lines of context around a difference.
 const CONTEXT_LINES: usize = 3;
 /// Maximum distance, in lines, between a line of output and the template line that it matches.
@@ -256,19 +258,14 @@ impl<'a> Compared<'a> {
         let old = place(first.old_range().start..last.old_range().end);
         let new = place(first.new_range().start..last.new_range().end);
         let mut lines = vec![format!("@@ -{old} +{new} @@")];
-        let all = |sign: char, side: &[&str], range: Range<usize>| {
-            side.get(range)
-                .unwrap_or_default()
-                .iter()
-                .map(|line| signed_line(sign, line))
-                .collect::<Vec<_>>()
-        };
         for op in ops {
+            let wanted = self.wanted.get(op.old_range()).unwrap_or_default();
+            let actual = self.actual.get(op.new_range()).unwrap_or_default();
             if op.tag() == DiffTag::Equal {
-                lines.extend(all(' ', &self.actual, op.new_range()));
+                lines.extend(signed_lines(' ', actual, &[]));
             } else {
-                lines.extend(all('-', &self.wanted, op.old_range()));
-                lines.extend(all('+', &self.actual, op.new_range()));
+                lines.extend(signed_lines('-', wanted, actual));
+                lines.extend(signed_lines('+', actual, wanted));
             }
         }
         lines
@@ -288,9 +285,22 @@ fn trim<'a>(wanted: &mut Vec<&'a str>, actual: &mut Vec<&'a str>, alike: usize) 
     (skipped, cut)
 }
 
-/// A line after its sign: shortened, and without control characters, which could change the terminal's state.
-fn signed_line(sign: char, line: &str) -> String {
-    format!("{sign}{}", untrusted_lines(line, SHOWN_CHARS))
+/// Returns lines after their sign: shortened, and without control characters, which could change the terminal's state. A
+/// line that leaves its counterpart in `others` only after its shown part begins shortly before that place.
+fn signed_lines(sign: char, lines: &[&str], others: &[&str]) -> Vec<String> {
+    let mut signed = Vec::new();
+    for (index, line) in lines.iter().enumerate() {
+        let other = others.get(index).copied().unwrap_or_default();
+        let pairs = line.chars().zip(other.chars());
+        let alike = pairs.take_while(|(one, other)| one == other).count();
+        let mut shown = (*line).to_owned();
+        if alike + CONTEXT_CHARS > SHOWN_CHARS {
+            let rest = String::from_iter(line.chars().skip(alike - CONTEXT_CHARS));
+            shown = format!("...{rest}");
+        }
+        signed.push(format!("{sign}{}", untrusted_lines(shown, SHOWN_CHARS)));
+    }
+    signed
 }
 
 #[cfg(test)]
@@ -301,6 +311,13 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn a_difference_far_down_a_line_is_shown() {
+        let line = |letter| format!("{0}{letter}{0}\n", "x".repeat(1000));
+        let found = diff(&text(true), &line('A'), &line('B')).unwrap();
+        assert!(found.contains("xAx") && found.contains("xBx"), "{found}");
+    }
 
     fn template() -> Judge {
         Judge::Template {

@@ -251,10 +251,16 @@ impl FailedAttempt<'_> {
 /// Returns the first line of the test's own file that a text names. In a stack, that is the call of
 /// the assertion, below the frames of the harness.
 pub fn own_line(case: &TestCase, text: &[u8]) -> Option<SourceLine> {
+    // A message may name any line, and the frames of generated code have lines that are not the file's.
+    static MISLEADING: LazyLock<regex::bytes::Regex> = LazyLock::new(|| {
+        error_report::constant_pattern(r"Error: .*|\(eval at .*|at anonymous \(.*")
+    });
     let file = case.source_file()?;
+    let first = |text: &[u8]| error_report::lines_of_file(file, text).first().copied();
+    let line = first(&MISLEADING.replace_all(text, &b""[..])).or_else(|| first(text))?;
     Some(SourceLine {
         file: file.to_owned(),
-        line: *error_report::lines_of_file(file, text).first()?,
+        line,
     })
 }
 

@@ -2,6 +2,7 @@
 //! output, the tree's own names for the lines of a file that was put together, and a lack of memory.
 
 use std::borrow::Cow;
+use std::ffi::OsStr;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -66,8 +67,13 @@ impl RunEvidence<'_> {
         {
             let reason = self.reason(&output, why, difference.as_deref());
             if let Some(place) = &reason.place
-                && let Some(excerpt) =
-                    excerpt(root, place, self.time_of_source(place, &output, &judgement))
+                && let Some(file) = self.visible_file(place)
+                && let Some(excerpt) = excerpt(
+                    root,
+                    &file,
+                    place.line,
+                    self.time_of_source(place, &output, &judgement),
+                )
             {
                 output.diagnosis_mut().source = Some(excerpt);
             }
@@ -80,6 +86,20 @@ impl RunEvidence<'_> {
             judgement,
             difference,
         }
+    }
+
+    /// Returns the file of a place, if it is a visible file of the tree, or the test itself. The test has chosen the place,
+    /// and the lines end up in reports that may be published.
+    fn visible_file(&self, place: &SourceLine) -> Option<PathBuf> {
+        // A link may lead anywhere, so the path of the file itself decides.
+        let file = self.root.join(&place.file).real_path().ok()?;
+        let Ok(below_root) = file.strip_prefix(self.root.real_path().ok()?) else {
+            // The user has named a checkout of test262 outside the tree.
+            let is_test = self.case.source_file().map(Path::new) == Some(&file);
+            return is_test.then_some(file);
+        };
+        let is_hidden = |part: &OsStr| part.as_encoded_bytes().starts_with(b".");
+        (!below_root.iter().any(is_hidden)).then(|| below_root.to_owned())
     }
 
     /// Returns the time as of which the lines of a place are meant. Those of a crash are as old as the engine's build.
@@ -124,32 +144,32 @@ impl RunEvidence<'_> {
     }
 }
 
-/// Returns the lines around a place, if it is in a visible file of the tree. The test has chosen the place, and the
-/// lines end up in reports that may be published. A file that has changed after `since` has other lines by now.
+/// Returns the lines around a line of a file. A file that has changed after `since` has other lines by now.
 fn excerpt(
     root: &ReadRoot,
-    place: &SourceLine,
+    file: &Path,
+    line: usize,
     since: Option<SystemTime>,
 ) -> Option<SourceExcerpt> {
-    // A link may lead anywhere, so the path of the file itself decides.
-    let file = root.join(&place.file).real_path().ok()?;
-    let below_root = file.strip_prefix(root.real_path().ok()?).ok()?;
-    if below_root
-        .iter()
-        .any(|part| part.as_encoded_bytes().starts_with(b"."))
-    {
-        return None;
-    }
-    let source = root.text(below_root)?;
-    let modified = file.metadata().and_then(|found| found.modified()).ok()?;
+    let source = root.text(file)?;
+    let modified = root
+        .join(file)
+        .metadata()
+        .and_then(|found| found.modified())
+        .ok()?;
     if since.is_some_and(|since| since < modified && modified < SystemTime::now()) {
         return None;
     }
-    source.lines().nth(place.line.checked_sub(1)?)?;
-    let first_line = place.line.saturating_sub(EXCERPT_CONTEXT).max(1);
+    // Some engines end a line at these too, so that their numbers may be other than ours.
+    let has_other_end = |text: &str| text.contains(['\r', '\u{2028}', '\u{2029}']);
+    if source.lines().take(line).any(has_other_end) {
+        return None;
+    }
+    source.lines().nth(line.checked_sub(1)?)?;
+    let first_line = line.saturating_sub(EXCERPT_CONTEXT).max(1);
     let lines = source
         .lines()
-        .take(place.line + EXCERPT_CONTEXT)
+        .take(line + EXCERPT_CONTEXT)
         .skip(first_line - 1);
     let lines: Vec<_> = lines.map(|line| untrusted_lines(line, SHORT)).collect();
     Some(SourceExcerpt {

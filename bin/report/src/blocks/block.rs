@@ -32,6 +32,8 @@ pub(super) struct Block {
     /// The attempt that stands for all.
     attempt: TestReport,
     names: Vec<TestName>,
+    /// Whether the others would show something else than that attempt.
+    outputs_differ: bool,
     /// Sentences about the attempts and about earlier runs.
     notes: Vec<String>,
     /// The engine's own command.
@@ -89,26 +91,33 @@ impl Block {
             verdict: verdict(report, attempt),
             attempt: attempt.clone(),
             names: vec![attempt.name.clone()],
+            outputs_differ: false,
             notes,
             command: command.map(|bytes| with_bytes_shown(&bytes).into_owned()),
         }
     }
 
     /// Adds another mode or variant that has failed alike.
-    pub(super) fn join(&mut self, report: &TestReport, attempt: &TestReport, context: &Context) {
+    pub(super) fn join(
+        &mut self,
+        report: &TestReport,
+        attempt: &TestReport,
+        context: &Context,
+        console: &Console,
+    ) {
         if context.reported.is_repeated() {
             return;
         }
-        let mut names = std::mem::take(&mut self.names);
+        let other = Self::new(report, attempt, None, context);
+        self.outputs_differ |=
+            self.evidence(context, console).text != other.evidence(context, console).text;
+        self.names.push(attempt.name.clone());
+        self.names.sort();
         // The first name stands for all, so that the text does not depend on which test has ended first.
         if attempt.name < self.attempt.name {
-            let notes = std::mem::take(&mut self.notes);
-            *self = Self::new(report, attempt, None, context);
-            self.notes = notes;
+            self.attempt = other.attempt;
+            self.command = other.command;
         }
-        names.push(attempt.name.clone());
-        names.sort();
-        self.names = names;
     }
 
     /// Returns the name of the file's test.
@@ -123,10 +132,13 @@ impl Block {
 
     /// Returns the lines of the block, and an empty one.
     pub(super) fn text(&self, context: &Context, console: &Console) -> String {
-        let mut lines = Lines::new(console);
-        self.add_evidence(&mut lines, context);
+        let mut lines = self.evidence(context, console);
         if lines.text.lines().count() > 1 {
             lines.add_gap();
+        }
+        if self.outputs_differ {
+            let note = "Their outputs differ, and this is only that of the first.";
+            lines.add(INDENT, Style::Plain, note);
         }
         for note in &self.notes {
             lines.add(INDENT, Style::Plain, note);
@@ -146,8 +158,9 @@ impl Block {
         format!("{heading}\n{}\n\n", lines.text.trim_end())
     }
 
-    /// Adds the message, and what supports it: the source or the difference, the frames, and the output.
-    fn add_evidence(&self, lines: &mut Lines<'_>, context: &Context) {
+    /// Returns the message, and what supports it: the source or the difference, the frames, and the output.
+    fn evidence<'a>(&self, context: &Context, console: &'a Console) -> Lines<'a> {
+        let mut lines = Lines::new(console);
         let attempt = &self.attempt;
         let Reason { place, message } = self.reason();
         let Some(output) = &attempt.output else {
@@ -156,7 +169,7 @@ impl Block {
                 Style::Message,
                 relative(&message, &context.root).lines(),
             );
-            return;
+            return lines;
         };
         let source = output
             .diagnosis
@@ -194,7 +207,7 @@ impl Block {
             for (title, stream) in printed.streams() {
                 lines.add_quoted(&title, &stream);
             }
-            return;
+            return lines;
         }
         // The user has asked for the output, which is then shown as it is.
         if context.shows.failed {
@@ -207,6 +220,7 @@ impl Block {
                 .text
                 .push_str(&format!("--- stacks ---\n{}\n", stacks.text));
         }
+        lines
     }
 
     fn reason(&self) -> Reason {

@@ -82,7 +82,10 @@ impl Blocks {
         self.release(console, |blocks, held| {
             let has_waited = status.elapsed.saturating_sub(held.since) >= HOLD_TIME;
             let may_join = |test: &RunningTest| test.name.path() == held.block.path();
-            has_waited && blocks.is_in_sample(held) && !status.running.iter().any(may_join)
+            // Among many failures, only the end of the run tells which causes are the large ones.
+            let is_due =
+                !blocks.has_shown_verdict(held) || (blocks.are_few() && blocks.is_in_sample(held));
+            has_waited && (is_due || blocks.shows_all()) && !status.running.iter().any(may_join)
         })
     }
 
@@ -95,7 +98,7 @@ impl Blocks {
                 continue;
             }
             if causes.insert(failure::cause(attempt)) {
-                self.add(report, attempt, now);
+                self.add(report, attempt, now, console);
             }
         }
         let mut text = String::new();
@@ -109,7 +112,7 @@ impl Blocks {
     }
 
     /// Adds an attempt that has failed at the test of `report`.
-    fn add(&mut self, report: &TestReport, attempt: &TestReport, now: Duration) {
+    fn add(&mut self, report: &TestReport, attempt: &TestReport, now: Duration, console: &Console) {
         // A list of known failures gets no line for a test that could not run.
         if self.context.shows.blocks == BlockCount::None && attempt.output.is_some() {
             return;
@@ -131,7 +134,7 @@ impl Blocks {
             .hash_one((attempt.name.path(), verdict, way));
         if !self.keys.insert(key) {
             if let Some(held) = self.held.iter_mut().find(|held| held.key == key) {
-                held.block.join(report, attempt, &self.context);
+                held.block.join(report, attempt, &self.context, console);
             }
             return;
         }
@@ -158,12 +161,14 @@ impl Blocks {
 
     /// Whether a block would be printed now, however many failures there are.
     fn is_in_sample(&self, held: &Held) -> bool {
-        let has_verdict = self
-            .shown
-            .iter()
-            .any(|(verdict, _)| *verdict == held.block.verdict);
         let has_room = self.shown.len() < SAMPLED_CAUSES;
-        self.shows_all() || !has_verdict || (has_room && !self.has_shown(&held.cause))
+        !self.has_shown_verdict(held) || (has_room && !self.has_shown(&held.cause))
+    }
+
+    fn has_shown_verdict(&self, held: &Held) -> bool {
+        self.shown
+            .iter()
+            .any(|(verdict, _)| *verdict == held.block.verdict)
     }
 
     fn has_shown(&self, cause: &str) -> bool {

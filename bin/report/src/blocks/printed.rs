@@ -100,12 +100,14 @@ impl<'a> Printed<'a> {
                 .strip_prefix(&[MESSAGE_MARK])
                 .unwrap_or(&lines)
                 .join("\n");
+            // A host may report an error that the shell then prints again, with the further lines of its message.
+            if let Some((first, second)) = stream.split_once(&format!("\n{MESSAGE_MARK}\n"))
+                && second.starts_with(first)
+            {
+                *stream = second.to_owned();
+            }
         }
-        match shown {
-            Some(shown) if message.ends_with("...") => format!("{shown} ..."),
-            Some(shown) => shown,
-            None => self.without_top_frames(message),
-        }
+        shown.unwrap_or_else(|| self.without_top_frames(message))
     }
 
     /// Cuts ` in f, called by g` off the message of a crash, since its frames are shown.
@@ -204,16 +206,16 @@ pub(super) fn relative(text: &str, root: &Path) -> String {
 
 /// Returns a pattern for the lines that have a message, whose words may be on several. Its group is the message.
 fn report_pattern(message: &str) -> Option<Regex> {
-    // The last word of a message that was cut is not whole.
-    let whole = match message.strip_suffix("...") {
-        Some(start) => start.rsplit_once(' ')?.0,
-        None => message,
+    // A message that was cut goes on to the end of its line.
+    let (whole, rest) = match message.strip_suffix("...") {
+        Some(start) => (start, ".*"),
+        None => (message, ""),
     };
     let words = Vec::from_iter(whole.split_whitespace().map(regex::escape));
     if words.is_empty() {
         return None;
     }
-    Regex::new(&format!(r"(?m)^.*?({}).*$", words.join(r"\s+"))).ok()
+    Regex::new(&format!(r"(?m)^.*?({}{rest}).*$", words.join(r"\s+"))).ok()
 }
 
 /// Whether a line says something that a message and its place do not.

@@ -143,3 +143,41 @@ Shadow bytes around the buggy address:";
         stderr
     ));
 }
+
+#[test]
+fn a_message_that_was_cut_within_a_long_word_keeps_its_end() {
+    let message = format!("Error: got [{}] but wanted 5", "1,".repeat(300));
+    let block = block_of(&format!("{}...", &message[..300]), &message);
+    assert!(
+        block.contains("got [1,1,") && block.contains("wanted 5"),
+        "{block}"
+    );
+}
+
+#[test]
+fn the_further_lines_of_a_message_that_is_printed_twice_appear_once() {
+    let stderr = "Test262:Uncaught:runtime:Error: first\nsecond\nError: first\nsecond";
+    let block = block_of("uncaught Error: first", stderr);
+    assert_eq!(block.matches("second").count(), 1, "{block}");
+}
+
+#[test]
+fn a_shared_block_says_that_its_tests_printed_other_things() {
+    let mut blocks = blocks();
+    for stderr in ["sloppy detail", "strict detail"] {
+        fail(&mut blocks, failure("a", "broken", stderr));
+    }
+    assert!(end(&mut blocks).contains("only that of the first"));
+}
+
+#[test]
+fn of_many_failures_only_one_is_printed_before_the_end() {
+    let mut blocks = blocks();
+    for name in 'a'..='z' {
+        fail(
+            &mut blocks,
+            failure(&name.to_string(), &format!("{name} is broken"), ""),
+        );
+    }
+    assert_eq!(tick(&mut blocks, HOLD_TIME, &[]).matches("FAIL").count(), 1);
+}

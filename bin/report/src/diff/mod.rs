@@ -268,7 +268,7 @@ impl Difference {
     fn add_still_failing(&self, text: &mut String) {
         let expected = match self.still_failing_as_expected() {
             0 => String::new(),
-            expected => format!(" ({expected} as expected)"),
+            expected => format!(" ({expected} known)"),
         };
         let otherwise: Vec<&ChangedTest> = self
             .still_failing

@@ -75,6 +75,8 @@ impl Regenerate {
         files: &ReportFiles,
     ) -> Self {
         let delivery = files.delivery();
+        // A test can turn a directory of the tree into a link, so such a directory is no boundary of its own.
+        let test_root = test_root.filter(|dir| !context.root.controls(dir));
         Self {
             console,
             context,

@@ -311,6 +311,9 @@ fn lines(
 /// The most names in a list. `--json` has all.
 const MAX_NAMES: usize = 4;
 
+/// The column in which the text of a line with a label begins.
+pub const TEXT_COLUMN: usize = 11;
+
 /// Text that is being laid out.
 #[derive(Debug, Default)]
 pub struct Sheet {
@@ -337,10 +340,8 @@ impl Sheet {
 
     /// Adds a line with a label.
     pub fn row(&mut self, label: &'static str, text: &str) {
-        self.line(&format!(
-            "  {:9}{text}",
-            if label == self.label { "" } else { label }
-        ));
+        let start = format!("  {}", if label == self.label { "" } else { label });
+        self.line(&format!("{start:TEXT_COLUMN$}{text}"));
         self.label = label;
     }
 

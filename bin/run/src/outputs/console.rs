@@ -73,6 +73,10 @@ pub(super) fn style(
 fn novelty(known: &KnownResults, report: &TestReport) -> Option<String> {
     let last = known.last(history_key(&report.id))?;
     let outcome = last.outcome?;
+    // The rule that expects a failure says more about a pass.
+    if report.outcome == Outcome::Pass {
+        return None;
+    }
     Some(match (outcome, last.last_change) {
         _ if outcome == report.outcome && !last.has_failed => return None,
         (_, 0) if outcome == report.outcome => format!("Not new: {outcome} since its first run."),

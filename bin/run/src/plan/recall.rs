@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use flotilla_messages::history_key;
+use flotilla_report::record::RecordError;
 use flotilla_report::record::{RecordStore, RunRef};
 use flotilla_suites::{
     ChangedFiles, FilterFacts, Options, TestFilter, TestProperty, TreeFeatures, Wanted,
@@ -127,6 +128,10 @@ fn last_run(setup: &TreeSetup, request: &Request) -> Result<LastRun, PlanError> 
 }
 
 fn recorded_run(run: &RunRef, setup: &TreeSetup, request: &Request) -> Result<LastRun, PlanError> {
+    if let RunRef::File(path) = run {
+        let checked = setup.root.check_named(path);
+        checked.map_err(|error| RecordError::Read(path.clone(), error))?;
+    }
     let history = setup.history_file(request)?.ok_or(PlanError::NoRecords)?;
     rerun::failed_in(RecordStore::beside(&history).open(run)?)
 }

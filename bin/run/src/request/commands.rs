@@ -82,7 +82,13 @@ impl Request {
         let here = self.environment.here.as_deref();
         let mut words = vec![self.typed_program()];
         words.extend(["runs", "report", "--open"].map(OsString::from));
-        words.extend(self.root_words());
+        // A directory that is a tree only by these options is not found without them.
+        let mut suites = self.given(|request| &request.subject, Subject::options);
+        suites.keep(&["test262", "gtest"]);
+        let mut root = OptionList::default();
+        let needs_root = self.subject.is_root_named || !suites.words(here).is_empty();
+        root.single("root", needs_root.then_some(&self.subject.root));
+        words.extend(root.words(here));
         words.extend(self.subject.options_of_sources().words(here));
         let mut place = self.given(|request| &request.subject, Subject::options);
         place.keep(&RECORD_PLACE);

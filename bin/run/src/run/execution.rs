@@ -275,7 +275,7 @@ impl Execution<'_> {
             .as_ref()
             .is_some_and(|console| console.no_capture)
         {
-            viewer = Some(Arc::new(PassOn::default()));
+            viewer = Some(Arc::new(PassOn::new(!plan.root.is_confined())));
         }
         RunOptions {
             root: ReadRoot::clone(&plan.root),

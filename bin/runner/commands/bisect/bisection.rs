@@ -274,7 +274,7 @@ impl Bisection<'_> {
         if added.is_empty() {
             return Ok(None);
         }
-        say("Checking on the commit before that no harness is to blame.");
+        say("Checking that the engine is to blame, and not a change in the tests.");
         if !self.fails_before(answer)? {
             return Ok(None);
         }
@@ -441,5 +441,6 @@ fn listed<'a>(paths: impl IntoIterator<Item = &'a PathBuf>, top: &Path) -> Strin
 
 /// Prints a line of progress.
 pub fn say(text: &str) {
-    Console::monochrome().line(text);
+    let mut console = Console::monochrome();
+    console.line(&console.fitted(4, text));
 }

@@ -186,7 +186,7 @@ pub fn print_difference(old: &Results, new: &Results, json: bool) -> ExitCode {
     let text = if json {
         difference.json()
     } else {
-        difference.text()
+        Console::monochrome().fitted(4, &difference.text())
     };
     if let Err(error) = print(&text) {
         // A closed pipe is not an error; anything else is, such as a full disk.

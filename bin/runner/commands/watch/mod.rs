@@ -39,7 +39,7 @@ pub fn main(args: &Args, first: &Request, tell: &dyn Fn(String)) -> ExitCode {
         console.line(keyboard.prompt());
         let wakeup = files.wait_for_change(&context, &mut keyboard);
         drop(keyboard);
-        let mut title = match wakeup {
+        let title = match wakeup {
             Err(reason) => return reason.signal_exit_code(),
             Ok(Wakeup::Key(Key::Quit)) => return record.conclusion().exit_code,
             Ok(Wakeup::Key(key)) => {
@@ -52,9 +52,6 @@ pub fn main(args: &Args, first: &Request, tell: &dyn Fn(String)) -> ExitCode {
             }
             Ok(Wakeup::Change(change)) => change,
         };
-        if chosen.control.rerun_failed.is_some() {
-            title.push_str(" Only the failures run.");
-        }
         let start = if can_redraw() { CLEAR_SCREEN } else { "\n" };
         console.write_after(start, format!("{title}\n").as_bytes());
         // No round begins, so the reports stay those of the last one.

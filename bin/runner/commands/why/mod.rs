@@ -11,12 +11,13 @@ use clap::{ArgMatches, Command, CommandFactory, Parser};
 use flotilla_messages::ExitCode;
 use flotilla_messages::name::{PrintedName, unquote};
 use flotilla_messages::nearest::hint;
+use flotilla_report::Console;
 use flotilla_report::format::{clause, command_line};
 use flotilla_report::printable::{for_stdout, printable_json};
 use flotilla_report::record::{RunReader, RunRef, RunState, os_string};
 use flotilla_report::why::finding::AskedTest;
 use flotilla_report::why::trail::MachineParts;
-use flotilla_report::why::{MachinesAnswer, TestAnswer, some_of};
+use flotilla_report::why::{MachinesAnswer, TEXT_COLUMN, TestAnswer, some_of};
 use flotilla_run::request::{Environment, Selection};
 
 use self::today::TodaysTree;
@@ -123,7 +124,7 @@ impl Inquiry<'_> {
         let shown = if as_json {
             printable_json(&json.map_err(io::Error::from)?) + "\n"
         } else {
-            for_stdout(&text).into_owned()
+            Console::monochrome().fitted(TEXT_COLUMN, &for_stdout(&text))
         };
         Ok(io::stdout().lock().write_all(shown.as_bytes())?)
     }

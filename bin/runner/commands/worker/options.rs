@@ -10,7 +10,7 @@ options! {
     /// --ssh and --slurm start it for you. For --launch, write a command that ends in 'runner worker', such as
     /// 'docker exec -i NAME runner worker'. It ends when the runner does.
     #[derive(Debug, Parser)]
-    #[command(name = "runner worker", bin_name = "runner worker")]
+    #[command(name = "runner worker", bin_name = "runner worker", max_term_width = 80)]
     pub struct WorkerCommand {
         /// Number of tests to run in parallel [default: one for each processor].
         [harmless] #[arg(short, long, value_name = "N")]

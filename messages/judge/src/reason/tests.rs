@@ -113,6 +113,11 @@ fn an_assertion_of_javascript_has_the_line_of_the_test_and_not_of_the_harness() 
             "not ok 1 - t\n  error: |-\n    falsy:\n\n      ok(0)\n  code: 'E'\n  stack: |-\n    (/r/test/a.js:2:42)\n",
             "test/a.js:2: falsy: ok(0)",
         ),
+        (
+            "Error: see /r/test/a.js:1\n    at eval (eval at f (/r/test/a.js:6:1), <anonymous>:3:6)\n    \
+             at anonymous (file:///r/test/a.js:9:5)\n    at /r/test/a.js:5:1\n",
+            "test/a.js:5: Error: see /r/test/a.js:1",
+        ),
         ("all is well\n", "ended with exit code 1"),
         ("#1 check (first)\n", "ended with exit code 1"),
     ]);
