@@ -45,7 +45,7 @@ impl LocalExecutor {
             executor: LOCAL,
             place: Place::Local,
             credit,
-            slots: None,
+            slots: Some(jobs),
             max_heavy,
             orders,
         };

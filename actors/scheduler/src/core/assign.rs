@@ -14,6 +14,10 @@ use super::executors::Executor;
 use super::table::{Constraint, Index};
 use super::{Effect, SchedulerCore};
 
+/// The most seconds that a test of known length waits at an executor. A longer test is leased only to a free slot, so that it
+/// starts on whichever machine has one first. That costs a round trip, which is little beside such a test.
+const MAX_QUEUE_SECONDS: f64 = 2.0;
+
 /// Whether there are enough tests to fill every queue.
 #[derive(Clone, Copy)]
 enum Supply {
@@ -146,7 +150,7 @@ impl SchedulerCore {
             }
             // A test that few executors may run goes before those that any of them can take.
             let Some(index) = self.next_refused(now, id).or_else(|| self.next_waiting(id)) else {
-                if self.run_again(now, id) {
+                if !self.table.has_plain() && self.run_again(now, id) {
                     continue;
                 }
                 return;
@@ -191,11 +195,14 @@ impl SchedulerCore {
                 .iter()
                 .any(|(other, executor)| other != id && executor.is_idle())
         };
-        self.table.next(|constraint| {
+        // The longest tests go first, so those ahead of the next one are at least as long.
+        let max_seconds = MAX_QUEUE_SECONDS / executor.rounds_ahead() as f64;
+        let may = |constraint: Constraint| {
             // No other executor could take over a test of a group that waits here.
             let starts_soon = || constraint.group.is_none() || executor.is_idle() || !others_idle();
             executor.may_have(constraint, leases) && starts_soon()
-        })
+        };
+        self.table.next(may, max_seconds)
     }
 
     /// Whether this executor may run this test beside the tests that are leased.

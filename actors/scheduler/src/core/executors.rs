@@ -179,6 +179,8 @@ pub(super) struct Executor {
     busy_since: Option<Instant>,
     /// The executor's speed in earlier runs: the number of tests that it finished while one slot of this machine finished one.
     pub(super) rated: Option<f64>,
+    /// The number of its slots, if it has reported them.
+    reported_slots: Option<usize>,
     /// The number of its slots, as reported, or guessed from its first credit.
     guessed_slots: usize,
 }
@@ -208,6 +210,7 @@ impl Executor {
             busy: 0.0,
             busy_since: None,
             rated: None,
+            reported_slots: slots,
             guessed_slots: slots.unwrap_or(credit / 3).max(1),
         }
     }
@@ -242,6 +245,13 @@ impl Executor {
     /// Whether the executor could start a test at once.
     pub(super) fn is_idle(&self) -> bool {
         self.has_credit() && self.live() < self.slots()
+    }
+
+    /// Returns how many tests must end in a slot before one more lease starts there; 0 if a slot is free. This assumes the most
+    /// slots that the executor may have, since those that get no tests are never seen.
+    pub(super) fn rounds_ahead(&self) -> usize {
+        let most_slots = self.reported_slots.unwrap_or(self.credit);
+        self.live() / most_slots.max(self.slots())
     }
 
     /// Returns the number of leases whose results count.

@@ -118,15 +118,19 @@ impl Table {
 
     /// Takes out the test to start next: one with a constraint that `may` run now, then one that was put back, then one
     /// with a priority, then the longest. One with a constraint does not pass a test that was found before it, if that has
-    /// a priority or tests keep their order.
-    pub(super) fn next(&mut self, may: impl Fn(Constraint) -> bool) -> Option<Index> {
+    /// a priority or tests keep their order. The longest stays if it is known to take more than `max_seconds`.
+    pub(super) fn next(
+        &mut self,
+        may: impl Fn(Constraint) -> bool,
+        max_seconds: f64,
+    ) -> Option<Index> {
         let constraint = self.next_constraint(may);
         let constrained =
             constraint.and_then(|constraint| self.constrained.get_mut(&constraint)?.pop_front());
         let next = constrained
             .or_else(|| self.again.pop_front())
             .or_else(|| self.earliest())
-            .or_else(|| self.longest())?;
+            .or_else(|| self.longest(max_seconds))?;
         self.waiting -= 1;
         Some(next)
     }
@@ -216,8 +220,17 @@ impl Table {
         Some(index)
     }
 
-    fn longest(&mut self) -> Option<Index> {
+    /// Whether a test waits that has neither a constraint nor a priority.
+    pub(super) fn has_plain(&self) -> bool {
+        self.filled != 0
+    }
+
+    fn longest(&mut self, max_seconds: f64) -> Option<Index> {
         let length = self.filled.checked_ilog2()?;
+        let known = Length(length as u8).known();
+        if known.is_some_and(|seconds| seconds > max_seconds) {
+            return None;
+        }
         let queue = self.plain.get_mut(length as usize)?;
         let index = queue.pop_front();
         if queue.is_empty() {
@@ -410,7 +423,12 @@ mod tests {
 
     fn drained(table: &mut Table, heavy_allowed: bool) -> Vec<u64> {
         let may = |constraint: Constraint| heavy_allowed || !constraint.heavy;
-        std::iter::from_fn(|| table.next(may).map(|index| table.id(index).0)).collect()
+        std::iter::from_fn(|| {
+            table
+                .next(may, f64::INFINITY)
+                .map(|index| table.id(index).0)
+        })
+        .collect()
     }
 
     #[test]
@@ -430,7 +448,9 @@ mod tests {
         let next = |table: &mut Table, busy: Option<TestGroup>| {
             let may =
                 |constraint: Constraint| constraint.group.is_none() || constraint.group != busy;
-            table.next(may).map(|index| table.id(index).0)
+            table
+                .next(may, f64::INFINITY)
+                .map(|index| table.id(index).0)
         };
         assert_eq!(next(&mut table, None), Some(2));
         assert_eq!(next(&mut table, db), Some(1));

@@ -140,7 +140,7 @@ impl World {
                 executor,
                 place,
                 credit,
-                slots: None,
+                slots: Some(machine.slots),
                 max_heavy: 1,
             });
         }
@@ -474,6 +474,27 @@ fn what_is_known_of_lengths_shortens_the_end() {
     let took = world.run(2000);
     check("mixed tests, lengths known", took, ideal, 1.05);
     println!("{} processes for 2000 tests", world.started);
+}
+
+/// Regression: the first executor queued the longest tests, and the run took twice as long.
+#[test]
+fn a_few_long_tests_start_at_once_on_different_machines() {
+    let length = |test| Duration::from_millis(if test < 4 { 10_000 } else { 250 });
+    let took = World::new(peers(4, 2), length).with_history().run(164);
+    check("4 tests of 10 s, 160 of 0.25 s", took, 10.0, 1.10);
+}
+
+/// Returns a duration with the heavy tail of real suites: half are below 0.2 s, and one in a hundred is above 10 s.
+fn heavy_tailed(test: u64) -> Duration {
+    let part = (test.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40) as f64 / (1_u64 << 24) as f64;
+    Duration::from_secs_f64((0.1 / (1.0 - part)).min(40.0))
+}
+
+#[test]
+fn four_machines_are_as_fast_as_their_slots_in_one() {
+    let run = |machines| World::new(machines, heavy_tailed).with_history().run(3000);
+    let in_one = run(vec![Machine::new(Place::Local, 32, 1.0)]);
+    check("heavy-tailed tests", run(peers(4, 8)), in_one, 1.10);
 }
 
 #[test]
