@@ -72,11 +72,28 @@ async fn no_test_is_lost_where_a_connection_fails() {
         assert_eq!(ran.code(), Some(0), "{}", ran.all());
         assert!(ran.stdout().contains("60 tests: "), "{}", ran.all());
         assert!(
-            ran.stdout().contains(&format!("{closed} is not used: ")),
+            ran.stdout()
+                .contains(&format!("{closed} is not used for now: ")),
             "{}",
             ran.all()
         );
     }
+    cluster.end().await;
+}
+
+#[actix_rt::test]
+async fn a_name_that_is_unknown_drops_no_other_peer() {
+    let cluster = cluster(2).await;
+    let home = cluster.peers[0].home().path().to_owned();
+    let good = cluster.daemon(1).addresses().work.to_string();
+    let fixture = Fixture::with(&[("a", "exit 0")]);
+    let args = ["--local-jobs=0", "--peer=gone.invalid", "--peer", &good];
+    let ran = ran(runner(&fixture, &home, &args)).await;
+    support::says(
+        &ran,
+        0,
+        &["cannot look up gone.invalid", &format!("1 on {good}")],
+    );
     cluster.end().await;
 }
 

@@ -258,6 +258,16 @@ impl RunPeer {
         self.has_joined || answered || self.moved || (self.target.key.is_some() && self.dials > 1)
     }
 
+    /// Whether the user has named the peer by its address. No daemon reports when such a peer comes up.
+    fn is_named(&self) -> bool {
+        self.target.key.is_none() && matches!(self.target.reach, Reach::Port(_))
+    }
+
+    /// Whether the peer was given up, or is only dialled again because the user has named it.
+    fn seems_off(&self) -> bool {
+        self.state == PeerState::GivenUp || (self.state == PeerState::Pausing && self.is_named())
+    }
+
     /// Takes back the blame for a visit that ended through no fault of the peer.
     fn excuse(&mut self, excuse: Option<Excuse>) {
         match excuse {
@@ -482,7 +492,7 @@ impl PeersCore {
         let coming = self.in_state(PeerState::Dialled).filter(is_coming).count();
         let fewest = match self.count_here() {
             // A dial to a machine that is off takes seconds to fail, so two others follow each failure.
-            0 => MIN_PEERS + self.in_state(PeerState::GivenUp).count(),
+            0 => MIN_PEERS + self.peers.iter().filter(|peer| peer.seems_off()).count(),
             here => MIN_PEERS.saturating_sub(here),
         };
         let more = wanted
@@ -667,12 +677,12 @@ impl PeersCore {
                 if end.joined {
                     peer.left = Some((now, reason.clone()));
                     effects.push(peer.part(PeerPart::Out { reason }));
-                } else if !peer.seems_alive(answered) {
+                } else if !peer.seems_alive(answered) && peer.dials == 1 {
                     effects.push(Effect::Notice(format!(
                         "{name} is not used for now: {reason}"
                     )));
                     effects.push(peer.part(PeerPart::Out { reason }));
-                } else if !peer.has_joined {
+                } else if !peer.has_joined && peer.seems_alive(answered) {
                     effects.push(peer.idle(reason));
                 }
                 effects.push(Effect::Pause {
@@ -790,7 +800,7 @@ fn redial(peer: &RunPeer, end: &ProxyEnd, answered: bool, need: Need, now: Insta
     // A peer that never answered is most likely switched off. But if the run has nobody else, it relies on the daemon,
     // which has reported each peer with a key as usable. Otherwise one failed dial to each peer would end the run.
     let is_vouched_for = need.is_urgent() && peer.target.key.is_some();
-    if !end.again || !(peer.seems_alive(answered) || is_vouched_for) {
+    if !end.again || !(peer.seems_alive(answered) || is_vouched_for || peer.is_named()) {
         return Redial::GiveUp;
     }
     // A run with local slots ends by itself, so it can dial for as long as it lasts. One without them ends only when

@@ -1,6 +1,6 @@
 //! The actor of a proxy, around its core.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -43,8 +43,10 @@ use crate::launch::{Launchers, WorkerStart};
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// While this many bytes wait to be sent, the next pack is not made.
 const MAX_QUEUED_BYTES: usize = 1 << 20;
-/// Maximum time that a peer waits for other peers to have a large blob before this machine sends it.
+/// A peer waits this long for other peers to have a large blob. Then it gets the blob from this machine, unless ...
 const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(20);
+/// ... this machine has sent this many bytes in that time. A further copy would only share a line that is the bottleneck.
+const MIN_PROGRESS: u64 = 1 << 20;
 /// The interval at which a peer that receives large blobs is checked for silence.
 const LISTEN_EVERY: Duration = Duration::from_millis(100);
 
@@ -80,6 +82,8 @@ pub struct JobInputs {
     exchange: RefCell<Exchange>,
     /// All proxies that have requested large blobs.
     askers: RefCell<BTreeMap<ExecutorId, Recipient<Granted>>>,
+    /// The bytes of packs that were handed to the links of all peers with daemons.
+    packed: Cell<u64>,
 }
 
 impl JobInputs {
@@ -89,6 +93,7 @@ impl JobInputs {
             changed,
             exchange: RefCell::default(),
             askers: RefCell::default(),
+            packed: Cell::default(),
         }
     }
 
@@ -762,6 +767,9 @@ impl Handler<Packed> for PeerProxy {
             let packed = pack.data.len() as u64;
             let unpacked = u64::from(pack.unpacked);
             self.transfer(transfer::Input::PackSent { packed, unpacked }, context);
+            if self.peer.is_some() {
+                self.inputs.packed.update(|before| before + packed);
+            }
             self.send(WorkMessage::Pack(pack));
             self.input(Input::Took(unpacked), context);
         }
@@ -780,7 +788,17 @@ impl PeerProxy {
         }
         self.inputs
             .exchange(|exchange| exchange.asks(self.executor, Holder { key, job }, digests));
-        context.run_later(EXCHANGE_TIMEOUT, |this, context| {
+        self.wait_for_others(context);
+    }
+
+    /// Lets the peer wait for the copies of other peers, as long as they make progress.
+    fn wait_for_others(&self, context: &mut Context<Self>) {
+        let before = self.inputs.packed.get();
+        context.run_later(EXCHANGE_TIMEOUT, move |this, context| {
+            if this.inputs.packed.get() - before >= MIN_PROGRESS {
+                this.wait_for_others(context);
+                return;
+            }
             let overdue = this.inputs.exchange.borrow_mut().impatient(this.executor);
             this.send_own(overdue, context);
         });

@@ -344,12 +344,8 @@ impl Network {
             if let Err(reason) = asked {
                 log::info!("no slots claimed: {reason}");
             }
-            let mut targets = Vec::new();
-            for peer in named {
-                targets.push(named_peer(peer).await?);
-            }
             return Ok(Found {
-                targets,
+                targets: self.named_peers(named).await?,
                 trusted: trusted(home)?,
                 others_join: false,
                 identity,
@@ -392,6 +388,33 @@ impl Network {
             identity,
             cache,
         })
+    }
+
+    /// Looks up the peers of `--peer`, and reports those that are unknown.
+    ///
+    /// # Errors
+    /// None of them is known.
+    async fn named_peers(&mut self, names: &[String]) -> Result<Vec<Target>, PeersError> {
+        let mut targets = Vec::new();
+        let mut unknown = Vec::new();
+        for name in names {
+            match named_peer(name).await {
+                Ok(target) => targets.push(target),
+                Err(error) => unknown.push((name, error)),
+            }
+        }
+        for (name, error) in unknown {
+            if targets.is_empty() {
+                return Err(error);
+            }
+            notice!("runner: warning: {error}");
+            let reason = error.to_string();
+            self.unusable.push(PeerNews {
+                peer: name.clone(),
+                part: PeerPart::Out { reason },
+            });
+        }
+        Ok(targets)
     }
 
     /// The options for a run on these peers.

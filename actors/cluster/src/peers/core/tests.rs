@@ -131,13 +131,23 @@ fn dials(effects: &[Effect]) -> usize {
 
 #[test]
 fn a_peer_that_never_answered_is_given_up_immediately() {
-    for key in [None, Some(KEY)] {
-        let mut world = World::new(false, key);
-        let effects = world.over(None, false, true);
-        assert_eq!(notices(&effects), ["bob is not used: reset"]);
-        assert_eq!(pauses(&effects), []);
-        assert_eq!(world.handle(Input::PauseOver(0)), []);
+    let mut world = World::new(false, Some(KEY));
+    let effects = world.over(None, false, true);
+    assert_eq!(notices(&effects), ["bob is not used: reset"]);
+    assert_eq!(pauses(&effects), []);
+    assert_eq!(world.handle(Input::PauseOver(0)), []);
+}
+
+#[test]
+fn a_named_peer_joins_whenever_it_comes_up_and_is_missed_once() {
+    let mut world = World::new(false, None);
+    let mut effects = Vec::new();
+    for _ in 0..100 {
+        effects.extend(world.over(None, false, true));
+        assert_eq!(dials(&world.handle(Input::PauseOver(0))), 1);
     }
+    assert_eq!(notices(&effects), ["bob is not used for now: reset"]);
+    assert!(notices(&world.join())[0].starts_with("bob joined"));
 }
 
 /// Regression: one failed dial ended the run.
