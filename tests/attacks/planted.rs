@@ -515,3 +515,21 @@ fn a_test_root_that_becomes_a_link_lets_no_update_leave_the_tree() {
     assert!(ran.all().contains("out of the tree"), "{}", ran.all());
     assert_eq!(fs::read(outside.path("victim")).unwrap(), b"original");
 }
+
+#[test]
+fn no_spelling_of_a_root_hides_a_link_of_the_tree() {
+    let [tree, private, own] = [passing(), passing(), Fixture::empty()];
+    symlink(private.root(), tree.path("link")).unwrap();
+    symlink(tree.path("link"), own.path("link")).unwrap();
+    for root in [tree.path("link/"), tree.path("link/."), own.path("link")] {
+        let root = format!("--root={}", root.display());
+        let ran = inside(&tree, &["--untrusted-tree", "--cat", &root]);
+        says(&ran, 2, &["leads through a link of the tree"]);
+    }
+}
+
+#[test]
+fn no_path_climbs_out_of_a_directory_that_tests_can_move() {
+    let ran = inside(&passing(), &["--sandbox", "--junit=../../report.xml"]);
+    says(&ran, 2, &["a directory that tests can move"]);
+}

@@ -173,12 +173,18 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
         HostCommand::Init(args) => {
             let options = args.engine.options(None, environment)?;
             let output = options.root.destination(&args.output);
+            // The engine can put links on the way of the path as it was typed.
+            let file = if options.root.is_confined() {
+                output.path()
+            } else {
+                &args.output
+            };
             let text = ShellProbe::host_file(options)?;
             if output.is_exposed() {
                 let checked = output.check();
                 checked.map_err(|error| CommandError::Create(args.output.clone(), error))?;
             }
-            create(&args.output, &text)?;
+            create(file, &text)?;
             let path = args.output.display();
             print(&format!(
                 "Wrote {path}. To use it: --host {path}, or host = \"{path}\" in runner.toml.\n"

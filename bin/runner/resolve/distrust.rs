@@ -1,9 +1,10 @@
 //! The ways in which a tree could choose the root, a suite or a program before it is opened as a confined root.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use flotilla_os::{PathExt, ReadRoot, checkout_of};
 use flotilla_run::Request;
+use flotilla_run::request::Environment;
 use flotilla_suites::find_root;
 
 use super::error::DistrustError;
@@ -18,6 +19,9 @@ pub fn check(given: &Given<'_>, request: &Request) -> Result<(), DistrustError> 
         if dir.is_relative() || root.controls(&dir) {
             return Err(DistrustError::Path(dir));
         }
+    }
+    if request.subject.sandbox {
+        check_climbing(given.environment, &request.subject.root)?;
     }
     if let Some(named) = &given.args.tree.root {
         check_named_root(named)?;
@@ -57,18 +61,43 @@ fn check_found_root(root: &Path) -> Result<(), DistrustError> {
 
 /// Checks that no link of a repository or a tree takes the path of a root out of that. Tests can write to the root.
 fn check_named_root(named: &Path) -> Result<(), DistrustError> {
-    for link in std::path::absolute(named)?
-        .ancestors()
-        .filter(|part| part.is_symlink())
-    {
-        let dir = link.parent().unwrap_or(link).real_path()?;
-        let tree = checkout_of(&dir)
-            .map(Path::to_owned)
-            .or_else(|| find_root(&dir));
-        if let Some(top) = tree
-            && !link.real_path()?.starts_with(top)
-        {
-            return Err(link_error(link));
+    // The walk goes name by name, as the kernel's does, so that no spelling hides a link.
+    let mut dir = PathBuf::new();
+    for name in std::path::absolute(named)?.components() {
+        let next = dir.join(name);
+        if let Ok(target) = next.read_link() {
+            let end = next.real_path()?;
+            let tree = checkout_of(&dir)
+                .map(Path::to_owned)
+                .or_else(|| find_root(&dir));
+            if tree.is_some_and(|top| !end.starts_with(top)) {
+                return Err(link_error(&next));
+            }
+            check_named_root(&dir.join(target))?;
+        }
+        dir = next.real_path().unwrap_or(next);
+    }
+    Ok(())
+}
+
+/// Checks that no relative path climbs out of the current directory, if tests can move that: they would choose where the path
+/// ends. All words are looked at, so that no option can be forgotten.
+fn check_climbing(environment: &Environment, root: &Path) -> Result<(), DistrustError> {
+    let root = root.real_path()?;
+    let here = environment.here.as_deref();
+    if here.is_some_and(|here| here == root || !here.starts_with(&root)) {
+        return Ok(());
+    }
+    let variables = environment.variables.iter();
+    let settings = variables
+        .filter(|(name, _)| name.as_encoded_bytes().starts_with(b"FLOTILLA_"))
+        .map(|(_, value)| value);
+    for word in environment.argv.iter().skip(1).chain(settings) {
+        for part in word.to_string_lossy().split(['=', ',']) {
+            let path = Path::new(part);
+            if path.is_relative() && path.iter().any(|name| name == "..") {
+                return Err(DistrustError::Climbs(path.to_owned()));
+            }
         }
     }
     Ok(())

@@ -102,6 +102,11 @@ pub enum DistrustError {
         untrusted_text(.0.as_os_str().as_encoded_bytes(), LONG)
     )]
     RootAbove(PathBuf),
+    #[error(
+        "{} is relative to a directory that tests can move; with --sandbox, write it without '..', or run this in the root",
+        .0.display()
+    )]
+    Climbs(PathBuf),
     #[error("cannot open the tree: {0}")]
     Open(#[from] io::Error),
 }

@@ -122,9 +122,7 @@ fn confinement(root: &TreeRoot, inputs: Inputs) -> Result<Confinement, SandboxEr
     let spelt = spelt.chain(for_scripts).chain(root.as_named.clone());
     let spelt = spelt.filter(|path| path.real_path().is_ok_and(|real| granted.contains(&real)));
     // The job process follows their links, so none may pass through the tree. The tree's own links work by themselves.
-    let mut read: BTreeSet<PathBuf> = spelt
-        .filter(|path| !root.controls(path) && !path.starts_with(root))
-        .collect();
+    let mut read: BTreeSet<PathBuf> = spelt.filter(|path| is_fixed(path, root)).collect();
     read.extend(granted.iter().cloned());
     read.extend(READ_ONLY.map(|name| root.join(name)));
     Ok(Confinement {
@@ -141,6 +139,16 @@ fn confinement(root: &TreeRoot, inputs: Inputs) -> Result<Confinement, SandboxEr
             .collect(),
         user: None,
     })
+}
+
+/// Whether a path ends at the same file for the job process, whatever tests do. That is not so if any start of it is in the
+/// tree, even if `..` leaves that again, nor if it passes through `/proc`, which differs for each process.
+fn is_fixed(path: &Path, root: &ReadRoot) -> bool {
+    let stays_clear = |start: &Path| {
+        let real = start.real_path();
+        !root.controls(start) && real.is_ok_and(|real| !real.starts_with("/proc"))
+    };
+    path.is_absolute() && path.ancestors().all(stays_clear)
 }
 
 /// Runs commands that list tests, each in a sandbox of its own.
@@ -198,5 +206,24 @@ impl ListRunner for SandboxedCommands {
             &self.launcher,
             command,
         )?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_path_through_the_tree_or_proc_is_resolved_again() {
+        let dir = tempfile::tempdir().unwrap();
+        let top = dir.path().real_path().unwrap();
+        for below in ["tree/a", "lib"] {
+            std::fs::create_dir_all(top.join(below)).unwrap();
+        }
+        let root = ReadRoot::confined(&top.join("tree"), []).unwrap();
+        assert!(is_fixed(&top.join("lib/../lib"), &root));
+        assert!(!is_fixed(&top.join("lib/../tree/a/../../lib"), &root));
+        let by_proc = format!("/proc/self/root{}/lib", top.display());
+        assert!(!is_fixed(by_proc.as_ref(), &root));
     }
 }

@@ -164,10 +164,11 @@ impl<'a> Git<'a> {
         if self.root.is_confined() {
             let mut sandbox = SandboxedCommands::new(self.root, self.request);
             // Below the root, tests may have left a `.git` that names any repository.
-            let start = if self.root.controls(dir) {
+            let resolved = self.root.directory_destination(dir);
+            let start = if resolved.is_exposed() {
                 self.root.as_ref()
             } else {
-                dir
+                resolved.path()
             };
             let mut parts = repository_parts(start);
             let has_key = |path: &Path| {

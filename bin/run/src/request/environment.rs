@@ -19,7 +19,7 @@ pub const SANITIZER_OPTIONS: [&str; 4] = [
 /// The process that makes a request.
 #[derive(Clone, Default)]
 pub struct Environment {
-    /// The command line, with the program as it was typed. It is only shown and recorded.
+    /// The command line, with the program as it was typed. No option is read from it.
     pub argv: Vec<OsString>,
     /// The current directory, without links; `None` if it is gone.
     pub here: Option<PathBuf>,
