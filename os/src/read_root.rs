@@ -163,7 +163,7 @@ impl ReadRoot {
     }
 
     /// Whether an absolute path is in the repository around a confined root.
-    pub(crate) fn is_in_checkout(&self, path: &Path) -> bool {
+    pub fn is_in_checkout(&self, path: &Path) -> bool {
         let checkout = self
             .fence
             .as_ref()

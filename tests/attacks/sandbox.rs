@@ -155,3 +155,47 @@ fn without_commands(text: &str) -> String {
     let lines = text.lines().filter(|line| !line.contains("Debug: "));
     lines.map(|line| format!("{line}\n")).collect()
 }
+
+/// Adds a suite to a tree in the directory `sub` of a checkout.
+fn add_suite(checkout: &Fixture, name: &str, command: &str) {
+    let settings = format!("kind = 'files'\nfiles = '*.t'\ncommand = '{command} {{file}}'");
+    checkout.file(&format!("sub/test/{name}/suite.toml"), settings);
+    checkout.file(&format!("sub/test/{name}/a.t"), "");
+}
+
+fn assert_no_canary(checkout: &Fixture, mut runner: Command, expected: &str) {
+    runner.args(["--sandbox", "--show-output=all"]);
+    let ran = Ran(runner.current_dir(checkout.path("sub")).output().unwrap());
+    let printed = ran.all();
+    assert!(
+        printed.contains(expected) && !printed.contains("CANARY"),
+        "{printed}"
+    );
+}
+
+#[test]
+#[ignore = "needs confinement"]
+fn a_link_beside_the_root_is_no_file_of_an_engine() {
+    let [checkout, private] = [Fixture::empty(), Fixture::empty()];
+    private.file("secret.so", "CANARY");
+    checkout.file(".git/HEAD", "");
+    let command = format!("cat {}", private.path("secret.so").display());
+    add_suite(&checkout, "reader", &command);
+    symlink("/bin/cat", checkout.path("cat")).unwrap();
+    symlink(private.path("secret.so"), checkout.path("x.so")).unwrap();
+    add_suite(&checkout, "bait", checkout.path("cat").to_str().unwrap());
+    let runner = checkout.in_environment(support::runner_path());
+    assert_no_canary(&checkout, runner, "the tree names");
+}
+
+#[test]
+#[ignore = "needs confinement"]
+fn a_comma_in_the_name_of_a_build_grants_nothing() {
+    let checkout = Fixture::empty();
+    checkout.file("secret.so", "CANARY");
+    checkout.file("sub/out/release,../file", "");
+    add_suite(&checkout, "reader", "cat ../secret.so");
+    let mut runner = checkout.in_environment(support::runner_path());
+    runner.arg("--outdir=out/release,..");
+    assert_no_canary(&checkout, runner, "secret.so");
+}

@@ -70,10 +70,7 @@ pub fn grants(
 /// Prints those of these paths that have not been printed, apart from the installed system.
 pub fn announce<'a>(root: &TreeRoot, who_gets: &str, paths: impl IntoIterator<Item = &'a PathBuf>) {
     let mut printed = root.printed.lock().unwrap_or_else(PoisonError::into_inner);
-    let is_own = |path: &Path| std::env::home_dir().is_some_and(|home| path.starts_with(home));
-    let notable = paths
-        .into_iter()
-        .filter(|path| !is_installed(path) || is_own(path));
+    let notable = paths.into_iter().filter(|path| !is_systems(path));
     let new = notable.filter(|path| printed.insert((*path).clone()));
     let new: Vec<String> = new.map(|path| shown(path)).collect();
     if !new.is_empty() {
@@ -185,8 +182,7 @@ impl<'a> Rule<'a> {
             return false;
         };
         let is_executable = has_execute_bit(&real);
-        let is_known =
-            is_installed(&real) || is_in_path(program, &real) || self.is_in_build(program);
+        let is_known = is_systems(&real) || is_in_path(program, &real) || self.is_in_build(program);
         !real.starts_with(self.root)
             && (is_executable && is_known || self.allowed_above(&real).is_some())
     }
@@ -209,7 +205,7 @@ impl<'a> Rule<'a> {
         let dirs = self.root.users_library_path();
         let mut searched = dirs.iter().flat_map(|dir| dir.real_path());
         !self.root.is_confined()
-            || is_installed(real)
+            || is_systems(real)
             || self.allowed_above(real).is_some()
             || searched.any(|dir| real.starts_with(dir))
     }
@@ -217,7 +213,8 @@ impl<'a> Rule<'a> {
     /// Whether a snapshot, or other data that a program beside it loads, may be used. `real` is where `path` leads.
     fn allows_data(&self, path: &Path, real: &Path, programs: &[PathBuf]) -> bool {
         // In the tree's own directories, a link beside a program proves nothing: the tree may have put it there.
-        let is_trees_own = real_parent(path).is_none_or(|dir| dir.starts_with(self.root));
+        let is_trees_own = real_parent(path)
+            .is_none_or(|dir| dir.starts_with(self.root) || self.root.is_in_checkout(&dir));
         let is_beside = |program: &PathBuf| {
             !is_trees_own && program.parent() == path.parent()
                 || program
@@ -253,6 +250,14 @@ impl<'a> Rule<'a> {
         }
         Ok(real.starts_with(self.root))
     }
+}
+
+/// Whether a path without links belongs to the installed system. The user's home does not, even if it is below `/opt`.
+fn is_systems(real: &Path) -> bool {
+    let home = std::env::home_dir().and_then(|home| home.real_path().ok());
+    // The home of a service may be `/`, which says nothing about whose files these are.
+    let inner_home = home.filter(|home| home.parent().is_some_and(is_installed));
+    is_installed(real) && !inner_home.is_some_and(|home| real.starts_with(home))
 }
 
 /// Returns the directory of a path without links, if it exists.

@@ -54,13 +54,17 @@ impl TreeRoot {
         }
         let program = subject.shell.as_ref().filter(|shell| *shell != BUILTIN);
         given.extend(program.map(PathBuf::from));
-        given.extend(
-            subject
-                .builds
-                .outdir
-                .iter()
-                .flat_map(|dirs| split_at_commas(dirs)),
-        );
+        given.extend(subject.builds.outdir.clone());
+        // The name of a directory may have a comma, and a shell may have completed it. So its parts are not the user's words.
+        if let Some(dirs) = subject
+            .builds
+            .outdir
+            .as_ref()
+            .and_then(|dirs| dirs.to_str())
+            && !subject.is_confined()
+        {
+            given.extend(dirs.split(',').map(PathBuf::from));
+        }
 
         let mut as_named: Vec<PathBuf> = given.iter().map(|name| path.join(name)).collect();
         let mut files = ReadRoot::unconfined(path);
@@ -114,10 +118,4 @@ impl AsRef<Path> for TreeRoot {
     fn as_ref(&self) -> &Path {
         &self.files
     }
-}
-
-/// `--outdir` may name several builds.
-fn split_at_commas(dirs: &Path) -> Vec<PathBuf> {
-    let parts = dirs.to_str().into_iter().flat_map(|text| text.split(','));
-    parts.map(PathBuf::from).chain([dirs.to_owned()]).collect()
 }
