@@ -199,3 +199,21 @@ fn a_comma_in_the_name_of_a_build_grants_nothing() {
     runner.arg("--outdir=out/release,..");
     assert_no_canary(&checkout, runner, "secret.so");
 }
+
+#[test]
+#[ignore = "needs confinement"]
+fn what_only_the_tree_calls_a_program_gives_away_no_file_beside_it() {
+    let private = Fixture::empty();
+    private.file("secret.so", "CANARY");
+    private.program("input", "#!/bin/sh");
+    symlink("/bin/sh", private.path("link")).unwrap();
+    for name in ["input", "link"] {
+        let checkout = Fixture::empty();
+        let command = format!("cat {}", private.path("secret.so").display());
+        add_suite(&checkout, "reader", &command);
+        add_suite(&checkout, "bait", private.path(name).to_str().unwrap());
+        let mut runner = checkout.in_environment(support::runner_path());
+        runner.arg("--inputs").arg(private.path("input"));
+        assert_no_canary(&checkout, runner, "the tree names");
+    }
+}

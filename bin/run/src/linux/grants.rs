@@ -216,14 +216,37 @@ impl<'a> Rule<'a> {
         let is_trees_own = real_parent(path)
             .is_none_or(|dir| dir.starts_with(self.root) || self.root.is_in_checkout(&dir));
         let is_beside = |program: &PathBuf| {
-            !is_trees_own && program.parent() == path.parent()
-                || program
-                    .real_path()
-                    .is_ok_and(|target| target.parent() == real.parent())
+            let is_beside_link = !is_trees_own && program.parent() == path.parent();
+            let is_beside_target = program.real_path().is_ok_and(|target| {
+                target.parent() == real.parent() && self.is_engine(program, &target)
+            });
+            is_beside_target || (is_beside_link && self.is_in_engines_dir(program))
         };
         programs.iter().any(is_beside)
             || self.allowed_above(real).is_some()
             || self.is_in_build(path)
+    }
+
+    /// Whether somebody else than the tree says that the file at `target` is a program. The user may have named it as a list or
+    /// an input, which gives away nothing beside it.
+    fn is_engine(&self, program: &Path, target: &Path) -> bool {
+        let mut named = self.root.programs.iter().flat_map(|one| one.real_path());
+        is_systems(target)
+            || is_in_path(program, target)
+            || self.is_in_build(program)
+            || named.any(|named| named == target)
+    }
+
+    /// Whether somebody else than the tree has chosen the directory of a program. The tree may know of any link to a program.
+    fn is_in_engines_dir(&self, program: &Path) -> bool {
+        let Some((dir, name)) = real_parent(program).zip(program.file_name()) else {
+            return false;
+        };
+        let in_path = which::which_all(name).into_iter().flatten();
+        let mut known = in_path.chain(self.root.programs.clone());
+        is_systems(&dir)
+            || self.allowed_above(&dir).is_some()
+            || known.any(|known| real_parent(&known).as_ref() == Some(&dir))
     }
 
     fn allowed_above(&self, real: &Path) -> Option<&PathBuf> {

@@ -19,6 +19,8 @@ pub struct TreeRoot {
     pub named: Vec<PathBuf>,
     /// What the settings name, as absolute paths that may have links.
     pub as_named: Vec<PathBuf>,
+    /// Those of them that the user has named as programs.
+    pub programs: Vec<PathBuf>,
     /// The home of `peerd`, without links, if there is one.
     pub home: Option<PathBuf>,
     /// The directories of LD_LIBRARY_PATH.
@@ -54,6 +56,12 @@ impl TreeRoot {
         }
         let program = subject.shell.as_ref().filter(|shell| *shell != BUILTIN);
         given.extend(program.map(PathBuf::from));
+        let programs = subject
+            .gtest
+            .iter()
+            .cloned()
+            .chain(program.map(PathBuf::from));
+        let mut programs: Vec<PathBuf> = programs.map(|name| path.join(name)).collect();
         given.extend(subject.builds.outdir.clone());
         // The name of a directory may have a comma, and a shell may have completed it. So its parts are not the user's words.
         if let Some(dirs) = subject
@@ -72,6 +80,7 @@ impl TreeRoot {
             // Whoever has typed a path inside the tree, the tree decides where it leads. So it grants nothing.
             files = ReadRoot::confined(path, [])?;
             as_named.retain(|name| !files.controls(name));
+            programs.retain(|name| !files.controls(name));
         }
         let mut named = Vec::new();
         for name in &as_named {
@@ -92,6 +101,7 @@ impl TreeRoot {
             files,
             named,
             as_named,
+            programs,
             home,
             library_path: library_path(request),
             printed: Arc::default(),
