@@ -217,3 +217,20 @@ fn what_only_the_tree_calls_a_program_gives_away_no_file_beside_it() {
         assert_no_canary(&checkout, runner, "the tree names");
     }
 }
+
+#[test]
+#[ignore = "needs confinement"]
+fn the_sandbox_of_a_record_lets_no_command_of_an_untrusted_tree_run() {
+    let tree = Fixture::empty();
+    let suite = "kind = 'list'\nlist = 'sh list.sh'\ncommand = 'true {name}'";
+    tree.file("test/s/suite.toml", suite);
+    tree.file("list.sh", ": >listed; echo a");
+    let run = |args: &[&str]| {
+        let mut runner = tree.in_environment(support::runner_path());
+        runner.current_dir(tree.root()).args(args).output().unwrap();
+    };
+    run(&["--sandbox", "--events=run.ndjson"]);
+    std::fs::remove_file(tree.path("listed")).unwrap();
+    run(&["why", "--untrusted-tree", "s/a", "run.ndjson"]);
+    assert!(!tree.path("listed").exists());
+}

@@ -56,18 +56,22 @@ impl TodaysTree {
         let recorded = given.missing_from(&run.map(recorded_options).unwrap_or_default());
         let mut given = given.clone();
         // No option of a record, such as `--no-config`, may lift the sandbox that the user has asked for.
-        given.settings.sandbox |= match own {
+        given.settings.sandbox |= match &own {
             Ok(request) => request.subject.is_sandbox_of_user,
             // A tree can make its settings invalid, and then those of the user are not known.
             Err(refusal) => refusal.request.subject.is_confined(),
         };
+        // Only the user's own sandbox lets the code of an untrusted tree run.
+        let refuses_code =
+            !given.settings.sandbox && own.is_ok_and(|own| own.subject.untrusted_tree);
         let attempt = |is_taken: &dyn Fn(&str) -> bool| -> Result<Self, CommandError> {
             let (taken, dropped): (OptionValues, _) = recorded
                 .clone()
                 .into_iter()
                 .partition(|(name, _)| is_taken(name));
             let args = given.with_recorded(&taken).map_err(io::Error::from)?;
-            let request = resolve(&args, &Mode::Inquiry, environment, &|_| ())?;
+            let mut request = resolve(&args, &Mode::Inquiry, environment, &|_| ())?;
+            request.subject.is_sandbox_of_user &= !refuses_code;
             let may_run_commands = taken.keys().all(|name| is_harmless(name));
             let (products, options) = open(&request, text, may_run_commands)?;
             Ok(Self {
