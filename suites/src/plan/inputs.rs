@@ -240,7 +240,10 @@ impl Inputs {
             });
         let place = Path::new(RESERVED).join(ENGINES).join(number.to_string());
         let name = engine.file_name().unwrap_or_default();
-        for file in with_what_it_loads(dir, Path::new(name)) {
+        let mut files = with_what_it_loads(dir, Path::new(name));
+        // A directory outside the tree, such as `~/bin`, has other files than the engine's.
+        files.retain(|file| file == name || is_library_or_v8_data(&file.to_string_lossy()));
+        for file in files {
             self.outside.push(Outside {
                 source: dir.join(&file),
                 place: place.join(&file),
@@ -248,6 +251,16 @@ impl Inputs {
         }
         place.join(name)
     }
+}
+
+/// Whether a file has the name of a shared library, of one of V8's snapshots, or of ICU's data.
+fn is_library_or_v8_data(name: &str) -> bool {
+    let unversioned = name.trim_end_matches(|char: char| char.is_ascii_digit() || char == '.');
+    let extension = Path::new(unversioned).extension().unwrap_or_default();
+    extension == "so"
+        || ["snapshot", "natives_blob", "icudt"]
+            .iter()
+            .any(|word| name.contains(word))
 }
 
 /// Returns the files and directories in the root, except those of the build and hidden ones.
@@ -404,6 +417,21 @@ mod tests {
         assert_eq!(found.outside, [placed("qjs"), placed("snapshot_blob.bin")]);
         assert_eq!(found.programs, [qjs]);
         assert_eq!(found.probes, [[".flotilla/engine/0/qjs", "/dev/null"]]);
+    }
+
+    #[test]
+    fn beside_an_engine_outside_only_libraries_and_v8s_data_count() {
+        for name in [
+            "libv8.so",
+            "libicu.so.72.1",
+            "snapshot_blob.bin",
+            "icudtl.dat",
+        ] {
+            assert!(is_library_or_v8_data(name), "{name}");
+        }
+        for name in ["wallet.dat", "key.bin", "notes.so.txt"] {
+            assert!(!is_library_or_v8_data(name), "{name}");
+        }
     }
 
     #[test]
