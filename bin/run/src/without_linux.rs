@@ -131,7 +131,7 @@ impl SandboxedCommands {
         Self
     }
 
-    pub fn let_read(&mut self, _: Vec<PathBuf>) {}
+    pub fn let_git_read(&mut self, _: Vec<PathBuf>) {}
 }
 
 impl ListRunner for SandboxedCommands {

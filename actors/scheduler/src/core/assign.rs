@@ -195,7 +195,7 @@ impl SchedulerCore {
                 .iter()
                 .any(|(other, executor)| other != id && executor.is_idle())
         };
-        // The longest tests go first, so those ahead of the next one are at least as long.
+        // The longest tests go first, so those ahead of the next one are at least as long. A free slot makes this infinite.
         let max_seconds = MAX_QUEUE_SECONDS / executor.rounds_ahead() as f64;
         let may = |constraint: Constraint| {
             // No other executor could take over a test of a group that waits here.
