@@ -205,8 +205,10 @@ impl Ending {
 
     /// Returns how to see all failed tests, if there are many, and how to run them again.
     fn again(&self, end: &RunEnd) -> Vec<String> {
-        let are_settled = self.writes_list || self.updates_expected;
-        let Some(failed) = self.failed.as_ref().filter(|_| !are_settled) else {
+        if self.writes_list || self.updates_expected {
+            return Vec::new();
+        }
+        let Some(failed) = &self.failed else {
             return Vec::new();
         };
         let mut lines = Vec::new();

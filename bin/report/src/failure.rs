@@ -279,8 +279,10 @@ pub fn without_uncaught(message: &str) -> &str {
 /// seed, with which the test may pass.
 pub fn seed_option(command: &str, seed: Option<i64>) -> Option<String> {
     const OPTION: &str = "--random-seed";
-    let seed = seed.filter(|_| !command.contains(OPTION))?;
-    Some(format!("{OPTION}={seed}"))
+    if command.contains(OPTION) {
+        return None;
+    }
+    seed.map(|seed| format!("{OPTION}={seed}"))
 }
 
 /// Returns the outcomes as status files name them, joined by "or".

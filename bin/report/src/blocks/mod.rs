@@ -186,13 +186,9 @@ impl Blocks {
         let largest = self.causes.values().max().copied();
         let is_largest = |cause: &String| self.causes.get(cause).copied() == largest;
         let lacks_largest = !self.shown.iter().any(|(_, cause)| is_largest(cause));
-        let first = self
-            .held
-            .first()
-            .map(|held| held.key)
-            .filter(|_| lacks_largest);
+        let first = self.held.first().map(|held| held.key);
         let text = self.release(console, |blocks, held| {
-            Some(held.key) == first || blocks.is_in_sample(held)
+            (lacks_largest && Some(held.key) == first) || blocks.is_in_sample(held)
         });
 
         let line = console.wrapped(

@@ -94,8 +94,10 @@ fn confinement(root: &TreeRoot, inputs: Inputs) -> Result<Confinement, SandboxEr
             .cloned(),
     );
     // What a script loads is unknown.
-    let mut for_scripts = root.users_library_path();
-    for_scripts.retain(|_| survey.not_elf.is_some());
+    let for_scripts = match survey.not_elf {
+        Some(_) => root.users_library_path(),
+        None => Vec::new(),
+    };
     granted.extend(for_scripts.iter().flat_map(|dir| dir.real_path()));
 
     let mut visible = granted.iter().map(PathBuf::as_path).chain([root.as_ref()]);

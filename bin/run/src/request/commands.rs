@@ -40,7 +40,7 @@ impl Request {
         let here = self.environment.here.as_deref();
         let mut start = vec![self.typed_program()];
         start.extend(self.selection.options_of_names().words(here));
-        start.extend(self.root_words());
+        start.extend(self.root_words(self.subject.is_root_named));
         start.extend(self.deciding_words(here));
         let mut machines = self.given(|request| &request.machines, Machines::options);
         if self.machines.network == NetworkUse::Off {
@@ -85,10 +85,8 @@ impl Request {
         // A directory that is a tree only by these options is not found without them.
         let mut suites = self.given(|request| &request.subject, Subject::options);
         suites.keep(&["test262", "gtest"]);
-        let mut root = OptionList::default();
         let needs_root = self.subject.is_root_named || !suites.words(here).is_empty();
-        root.single("root", needs_root.then_some(&self.subject.root));
-        words.extend(root.words(here));
+        words.extend(self.root_words(needs_root));
         words.extend(self.subject.options_of_sources().words(here));
         let mut place = self.given(|request| &request.subject, Subject::options);
         place.keep(&RECORD_PLACE);
@@ -96,20 +94,17 @@ impl Request {
         self.command(&words)
     }
 
-    /// Returns `--root`, if a command in the current directory needs it.
-    fn root_words(&self) -> Vec<OsString> {
+    /// Returns `--root` as a command in the current directory has it; nothing unless it `is_needed`.
+    fn root_words(&self, is_needed: bool) -> Vec<OsString> {
         let mut root = OptionList::default();
-        root.single(
-            "root",
-            Some(&self.subject.root).filter(|_| self.subject.is_root_named),
-        );
+        root.single("root", is_needed.then_some(&self.subject.root));
         root.words(self.environment.here.as_deref())
     }
 
     /// Returns the command that does something with tests, in the current directory. `last_words` say what.
     pub fn test_command(&self, last_words: &[&str]) -> String {
         let mut words = vec![self.typed_program()];
-        words.extend(self.root_words());
+        words.extend(self.root_words(self.subject.is_root_named));
         words.extend(self.deciding_words(self.environment.here.as_deref()));
         words.extend(last_words.iter().map(OsString::from));
         self.command(&words)

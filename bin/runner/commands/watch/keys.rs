@@ -15,7 +15,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// What the user asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Key {
-    /// The same tests again.
+    /// Another round with the tests of the last one.
     Again,
     /// Only the tests that have failed, until they pass.
     Failures,
