@@ -218,6 +218,7 @@ fn start_actors(
     };
     if let Some(peers) = &options.peers {
         scheduling.infra_retries = peers.infra_retries();
+        scheduling.by_build = peers.has_several_platforms();
     }
     if let Some(known) = options.history.clone()
         && !options.unsorted

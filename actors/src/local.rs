@@ -43,6 +43,7 @@ impl LocalExecutor {
     ) -> io::Result<(Self, Join)> {
         let join = |credit, max_heavy, orders| Join {
             executor: LOCAL,
+            lacks: Vec::new(),
             place: Place::Local,
             credit,
             slots: Some(jobs),

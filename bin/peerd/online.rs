@@ -1,5 +1,7 @@
 //! Sends requests to the daemon that runs on this home.
 
+use std::collections::BTreeMap;
+
 use flotilla_cluster::daemon_client::{AskError, Client, ConnectError};
 use flotilla_cluster::proxy::PeerNames;
 use flotilla_messages::Fingerprint;
@@ -107,17 +109,28 @@ impl Online {
     /// machine.
     pub fn revoke(&self, named: &str) -> Result<Changed, OnlineError> {
         self.ask(async |client| {
-            let peers = client.peers().await?;
-            let by_digits =
-                Fingerprint::resolve(named, MIN_DIGITS, peers.iter().map(|peer| peer.fingerprint));
-            let key = match by_digits {
-                Ok(key) => key,
-                // A name may consist of hexadecimal digits.
-                Err(error) => trusted_by_name(named, &peers)?.ok_or(error)?,
-            };
+            let key = key_to_revoke(named, &client.peers().await?)?;
             change(client, Question::Revoke { key }).await
         })
     }
+}
+
+/// Returns the key that these digits, or this host name, stand for in a revocation.
+pub fn key_to_revoke(named: &str, peers: &[PeerView]) -> Result<Fingerprint, OnlineError> {
+    match Fingerprint::resolve(named, MIN_DIGITS, peers.iter().map(|peer| peer.fingerprint)) {
+        Ok(key) => Ok(key),
+        // A name may consist of hexadecimal digits.
+        Err(error) => Ok(trusted_by_name(named, peers)?.ok_or(error)?),
+    }
+}
+
+/// Returns the names of the peers that have one.
+pub fn names_by_key(peers: &[PeerView]) -> BTreeMap<Fingerprint, String> {
+    let names = PeerNames::new(peers);
+    let named = peers.iter().filter(|peer| peer.name.is_some());
+    named
+        .map(|peer| (peer.fingerprint, names.name(peer)))
+        .collect()
 }
 
 /// Returns the key of the trusted machine with this host name. Others do not count: a stranger that takes the name of a
@@ -158,12 +171,7 @@ async fn change(client: &mut Client, question: Question) -> Result<Changed, Onli
     else {
         return Err(AskError::Other.into());
     };
-    let peers = client.peers().await?;
-    let names = PeerNames::new(&peers);
-    let named = peers.iter().filter(|peer| peer.name.is_some());
-    let names = named
-        .map(|peer| (peer.fingerprint, names.name(peer)))
-        .collect();
+    let names = names_by_key(&client.peers().await?);
     Ok(Changed {
         changed,
         key,

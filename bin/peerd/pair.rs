@@ -19,7 +19,7 @@ use tokio::time::timeout;
 use crate::peerd::error::CommandError;
 use crate::peerd::online::Online;
 use crate::peerd::peers::{refuses, trusts_me};
-use crate::peerd::{config, print};
+use crate::peerd::print;
 use flotilla_net::host;
 
 /// How often the daemon is asked for news.
@@ -35,7 +35,7 @@ pub fn pair(home: &Home, host: Option<&str>) -> Result<(), CommandError> {
     if !io::stdin().is_terminal() {
         return Err(CommandError::NoTerminal);
     }
-    let paired = daemon.ask(async |client: &mut Client| {
+    daemon.ask(async |client: &mut Client| {
         let with = match host {
             Some(host) => Some(find(client, host).await?),
             None => None,
@@ -65,14 +65,13 @@ pub fn pair(home: &Home, host: Option<&str>) -> Result<(), CommandError> {
             &before,
             &client.peers().await?,
         ))?;
-        Ok::<_, CommandError>(with)
-    })?;
-    if let (Some(PairWith::Address(_)), Some(host)) = (paired, host) {
-        // Discovery does not hear that machine by itself.
-        let port = config::current(home)?.discovery.port;
-        home.remember_host(host::split(host)?.0, port.get())?;
-    }
-    Ok(())
+        if let (Some(PairWith::Address(_)), Some(host)) = (with, host) {
+            for key in conversation.paired.iter().filter_map(|machine| machine.key) {
+                home.remember_host(&key, host)?;
+            }
+        }
+        Ok(())
+    })
 }
 
 fn is_trusted(peer: &PeerView) -> bool {

@@ -91,14 +91,14 @@ enum Shutdown {
 }
 
 /// Converts the configuration to the settings of the actors.
-async fn daemon_settings(home: &Home, settings: &config::Settings) -> Settings {
+async fn daemon_settings(settings: &config::Settings) -> Settings {
     let discovery = if settings.discovery.enabled {
         let configured = settings
             .discovery
             .peers
             .iter()
             .map(|peer| peer.as_str().to_owned());
-        let (static_peers, warnings) = config::resolve(configured.chain(home.hosts())).await;
+        let (static_peers, warnings) = config::resolve(configured).await;
         for warning in warnings {
             log::warn!("{warning}");
         }
@@ -181,7 +181,7 @@ async fn run_daemon(
         .then(|| WebServer::bind(home, &settings.web))
         .transpose()?;
     let started = tokio::select! {
-        started = async { Daemon::start(home, daemon_settings(home, settings).await).await } => started,
+        started = async { Daemon::start(home, daemon_settings(settings).await).await } => started,
         name = signals.end(logs) => {
             log::info!("shutting down before the daemon was ready: {name}");
             return Ok(Shutdown::Immediate);

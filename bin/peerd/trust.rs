@@ -7,19 +7,19 @@ use std::path::Path;
 use std::time::{Instant, SystemTime};
 
 use ed25519_dalek::VerifyingKey;
-use flotilla_daemon::registry::{Viewpoint, view};
+use flotilla_daemon::registry::{PeerRecord, Viewpoint, view};
 use flotilla_messages::Fingerprint;
-use flotilla_messages::fingerprint::{MIN_DIGITS, MIN_DIGITS_TO_APPROVE};
+use flotilla_messages::fingerprint::MIN_DIGITS_TO_APPROVE;
 use flotilla_messages::port::local::{Consequence, PeerView};
 use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::wire::SUPPORTED_VERSIONS;
-use flotilla_net::trust::identity::{Home, Lock, public_key_file};
+use flotilla_net::trust::identity::{AddressBook, Home, Lock, public_key_file};
 use flotilla_net::trust::{Effect, Input, Ledger, Policy, consequences};
 use flotilla_os::unix_seconds;
 
 use crate::peerd::cli::{PeersArgs, StatusArgs};
 use crate::peerd::error::CommandError;
-use crate::peerd::online::{Online, key_to_approve};
+use crate::peerd::online::{Online, key_to_approve, key_to_revoke, names_by_key};
 use crate::peerd::{config, peers, print, status};
 
 /// Trusts a key: that of a file, or a known one by digits of its fingerprint. Unless `force` is set, a revoked key needs
@@ -123,14 +123,13 @@ fn refuse_name(peers: &[PeerView], named: &Path) -> Result<(), CommandError> {
     }
 }
 
-/// Withdraws trust from a key, and bars it. `named` has digits of its fingerprint, or the host name of a trusted machine
-/// if the daemon runs.
+/// Withdraws trust from a key, and bars it. `named` has digits of its fingerprint, or the host name of a trusted machine.
 pub fn revoke(home: &Home, named: &str) -> Result<(), CommandError> {
     let changed = match Online::find(home)? {
         Some(daemon) => daemon.revoke(named)?,
         None => {
             let mut offline = Offline::open(home, policy(home)?)?;
-            let key = Fingerprint::resolve(named, MIN_DIGITS, offline.known())?;
+            let key = key_to_revoke(named, &offline.peers())?;
             offline.change(key, Input::Revoke(key))?
         }
     };
@@ -248,13 +247,14 @@ pub struct Changed {
     pub key: Fingerprint,
     /// The consequences for other keys.
     pub follows: Vec<Consequence>,
-    /// The host names of the machines with these keys, as far as the daemon knows them.
+    /// The host names of the machines with these keys, as far as they are known.
     pub names: BTreeMap<Fingerprint, String>,
 }
 
 /// The trust of a home directory, which is locked meanwhile.
 pub struct Offline {
     ledger: Ledger,
+    book: AddressBook,
     now: u64,
     _lock: Lock,
 }
@@ -274,6 +274,7 @@ impl Offline {
         }
         Ok(Self {
             ledger,
+            book: home.address_book(),
             now,
             _lock: lock,
         })
@@ -290,7 +291,9 @@ impl Offline {
         };
         let standings = self.ledger.core().standings(self.now);
         let peers = standings.iter().map(|standing| {
-            let mut peer = view(standing.key, None, Some(standing), here);
+            let entry = self.book.get(&standing.key).cloned();
+            let seen = entry.map(PeerRecord::from_entry);
+            let mut peer = view(standing.key, seen.as_ref(), Some(standing), here);
             if standing.trust.is_ok() {
                 peer.obstacle = Some("peerd is not running here".to_owned());
                 peer.remedy = Some("run `peerd start`".to_owned());
@@ -326,12 +329,11 @@ impl Offline {
             }
         }
         let follows = consequences(&handled.effects, &key);
-        // Only a daemon hears names.
         Ok(Changed {
             changed: handled.changed,
             key,
             follows,
-            names: BTreeMap::new(),
+            names: names_by_key(&self.peers()),
         })
     }
 }

@@ -11,8 +11,8 @@
 //! [`TestReport`] has the verdict on one test with its evidence. The last event has the [`RunEnd`], whose [`Conclusion`]
 //! gives the exit code.
 //!
-//! **Between machines.** Machines find each other by a signed [`Datagram`], and are known by the [`Fingerprint`] of
-//! their key. They trust each other after [`pairing`], and tell others so in a [`statement`]. A client asks for work
+//! **Between machines.** Machines find each other by a signed [`Datagram`] or [`hint`], and are known by the
+//! [`Fingerprint`] of their key. They trust each other after [`pairing`], and tell others so in a [`statement`]. A client asks for work
 //! with a signed [`packet`], and sends its files as [`inputs`]. The messages of each [`port`] travel in the frames of
 //! [`wire`]. Whatever text comes from another machine is [`untrusted`].
 //!
@@ -33,6 +33,7 @@ pub mod fingerprint;
 #[cfg(any(test, feature = "for-tests"))]
 pub mod for_tests;
 pub mod hash;
+pub mod hint;
 pub mod inputs;
 pub mod judge;
 pub mod listing;
@@ -93,6 +94,9 @@ pub use run::{
 pub use ssh_host::SshHost;
 pub use system::System;
 pub use untrusted::{untrusted_lines, untrusted_text, with_bytes_shown};
+
+/// The environment variable with the secret by which workers join a run. No test inherits it.
+pub const JOIN_SECRET_VARIABLE: &str = "FLOTILLA_JOIN_SECRET";
 
 /// Tells serde that a field need not be sent.
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

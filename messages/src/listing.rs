@@ -57,6 +57,8 @@ pub trait Cases: Send + Sync {
 pub struct Entry {
     /// The test's number in this run.
     pub id: CaseId,
+    /// The number of its build among those of the run, from 0.
+    pub build: u32,
     /// Marked SLOW: such tests start first.
     pub slow: bool,
     /// Marked HEAVY: only a few may run at once on one machine.

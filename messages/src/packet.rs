@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::ExecSettings;
 use crate::fingerprint::{Fingerprint, KeyError, key_from_bytes};
-use crate::inputs::Digest;
+use crate::inputs::{Base, Digest};
 use crate::untrusted::{NAME, untrusted_text};
 use crate::wire::{CborError, from_cbor, to_cbor};
 
@@ -50,6 +50,9 @@ pub struct WorkPacket {
     pub env: Vec<(String, String)>,
     /// Whether the peer may answer with [`WantAll`](crate::port::work::WorkMessage::WantAll).
     pub offers_all: bool,
+    /// The blobs against which the client can send differences. A peer looks at the first
+    /// [`MAX_BASES`](crate::inputs::MAX_BASES).
+    pub bases: Vec<Base>,
     /// Number of tests in the run, as far as it is known. A peer lets short runs go first within a turn.
     pub tests: u64,
     /// When the packet was made, in seconds since 1970; informational.
@@ -194,6 +197,7 @@ impl WorkPacket {
             exec: ExecSettings::default(),
             env: Vec::new(),
             offers_all: false,
+            bases: Vec::new(),
             tests: 0,
             issued: 0,
         }
@@ -268,6 +272,7 @@ mod tests {
 
     fn packet() -> WorkPacket {
         WorkPacket {
+            bases: Vec::new(),
             offers_all: false,
             recipient: Fingerprint([7; 32]),
             exporter: [9; 32],

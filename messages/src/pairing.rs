@@ -103,8 +103,9 @@ fn digest(purpose: &[u8], parts: &[&[u8]]) -> [u8; 32] {
 pub const NAME_SIZE: usize = 63;
 
 /// A machine's name, as the machine states it. Any machine may use any name, so it identifies nothing.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub struct MachineName([u8; NAME_SIZE]);
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct MachineName(#[serde(with = "serde_bytes")] [u8; NAME_SIZE]);
 
 /// The part of a datagram that is for users and for `peerd pair`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

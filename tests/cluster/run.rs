@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use flotilla_actors::{RunError, RunOptions, StopSource, drive};
 use flotilla_cluster::peers::PeersOptions;
-use flotilla_cluster::proxy::{Reach, Target};
+use flotilla_cluster::proxy::{Platform, Reach, Target};
 use flotilla_messages::packet::{Engine, Native};
 use flotilla_messages::{
     Counts, Event, EventKind, ExecSettings, Reporter, RunEnd, Summary, TestCase, TestReport,
@@ -85,6 +85,16 @@ pub fn peers(cluster: &Cluster, tree: &Tree, of: &[usize]) -> PeersOptions {
             key: Some(cluster.peers[number].fingerprint),
         }
     };
+    let selection = Selection {
+        withheld: Vec::new(),
+        root: root.clone().into(),
+        chosen: inputs.chosen,
+        placed: inputs.engines.into_iter().map(placed).collect(),
+    };
+    let engine = Engine::Native(Native {
+        probes: inputs.probes,
+        ..Native::here()
+    });
     PeersOptions {
         identity: Arc::new(home.identity().unwrap()),
         peers: of.iter().map(target).collect(),
@@ -93,17 +103,15 @@ pub fn peers(cluster: &Cluster, tree: &Tree, of: &[usize]) -> PeersOptions {
         others_join: false,
         trusted: Vec::new(),
         after: Some(Duration::ZERO),
-        inputs: Selection {
-            withheld: Vec::new(),
-            root: root.clone().into(),
-            chosen: inputs.chosen,
-            placed: inputs.engines.into_iter().map(placed).collect(),
-        },
+        platforms: vec![(
+            Platform {
+                engine,
+                lacks: Vec::new(),
+            },
+            selection,
+        )],
         cache: home.path().join("data/inputs"),
-        engine: Engine::Native(Native {
-            probes: inputs.probes,
-            ..Native::here()
-        }),
+        bases: Some(home.path().join("bases")),
         env: vec![
             ("LANG".into(), "C".into()),
             ("FIXTURE".into(), root.to_string_lossy().into()),

@@ -355,3 +355,70 @@ fn a_blocked_port_is_named() {
         &["no machine with that fingerprint"],
     );
 }
+
+/// Pairs two machines as "Add a machine on another network" says.
+fn pair_by_address(one: &Host, other: &Host) {
+    let mut people = [
+        Person::types(one, &["pair", &other.address]),
+        Person::types(other, &["pair"]),
+    ];
+    assert_eq!(confirm(&mut people), 1);
+}
+
+#[test]
+#[ignore = "needs root, namespaces, nft"]
+fn one_pairing_is_enough_without_datagrams_behind_a_firewall_or_nat_and_after_a_move() {
+    let mut bridge = Bridge::build(&["server", "cloud", "laptop"]);
+    let mut hosts = new_machines(&bridge);
+    hosts[2].namespace = bridge.hide("laptop");
+    bridge.drop_datagrams("server");
+    // A cloud's security group with the two TCP ports.
+    bridge.filter(
+        "cloud",
+        "table inet group { chain in { type filter hook input priority 0; policy drop; \
+         iifname lo accept; ct state established accept; tcp dport { 9992, 9994 } accept; }; }",
+    );
+    hosts.iter().for_each(Host::start_new);
+    let [server, cloud, laptop] = &hosts[..] else {
+        unreachable!()
+    };
+    pair_by_address(cloud, server);
+    pair_by_address(laptop, server);
+    for (one, other) in [
+        (server, cloud),
+        (cloud, server),
+        (laptop, server),
+        (laptop, cloud),
+    ] {
+        one.until_sees("it can be used", other, usable);
+    }
+    server.until_sees("the direction is named", laptop, |peer| {
+        let reason = peer["reason"].as_str().unwrap_or_default();
+        reason.starts_with("reaches this machine, but its TCP port 9992 does not answer")
+    });
+
+    // Only the server hears of the new address, since nobody can dial the laptop.
+    cloud.done(&["stop"]);
+    for change in ["flush", "add 10.78.0.99/24"] {
+        ip(&format!("-n {} address {change} dev eth0", cloud.namespace)).unwrap();
+    }
+    cloud.start();
+    support::until("the laptop has found the new address", || {
+        let peer = laptop.sees(cloud);
+        usable(&peer) && peer["address"] == "10.78.0.99:9992"
+    });
+
+    hosts.iter().for_each(|host| drop(host.done(&["stop"])));
+    server.start();
+    assert!(
+        server
+            .done(&["revoke", "laptop"])
+            .contains(&laptop.machine.name())
+    );
+    assert!(
+        laptop
+            .done(&["revoke", "cloud"])
+            .contains(&cloud.machine.name()),
+        "without a daemon"
+    );
+}

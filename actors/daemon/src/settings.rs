@@ -28,7 +28,7 @@ pub struct Settings {
     pub status: SocketAddr,
     /// Number of tests that run at a time.
     pub slots: u16,
-    /// How peers are found. `None`: no peers are found, and no peer finds this daemon.
+    /// How peers are found at first sight. `None`: only by pairing with an address, and by hints.
     pub discovery: Option<UdpSettings>,
     /// The policy for chains of trust.
     pub trust: Policy,

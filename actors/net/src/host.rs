@@ -1,7 +1,7 @@
 //! Machines as people name them: `build7`, `10.0.0.7:9992`, `fe80::1%eth0`, `[fe80::1%eth0]:9992`.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 /// How long a name server may take to answer.
@@ -59,6 +59,26 @@ pub async fn look_up(text: &str, default_port: u16) -> Result<SocketAddr, HostEr
         .await
         .map_err(|_| HostError::TimedOut)?;
     found?.next().ok_or(HostError::NoAddress)
+}
+
+/// Returns the addresses at which other machines may reach a port; loopback only if there are no others.
+pub fn reachable_at(bound: SocketAddr) -> Vec<SocketAddr> {
+    if !bound.ip().is_unspecified() {
+        return vec![bound];
+    }
+    let interfaces = if_addrs::get_if_addrs().unwrap_or_default().into_iter();
+    let usable = interfaces
+        .filter(|it| !it.is_loopback() && !it.is_link_local())
+        .map(|it| it.ip());
+    let mut all: Vec<IpAddr> = usable
+        .filter(|ip| ip.is_ipv4() || bound.is_ipv6())
+        .collect();
+    if all.is_empty() {
+        all.push(Ipv4Addr::LOCALHOST.into());
+    }
+    all.into_iter()
+        .map(|ip| (ip, bound.port()).into())
+        .collect()
 }
 
 #[cfg(test)]

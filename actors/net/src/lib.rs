@@ -8,7 +8,7 @@
 //! 3. [`trust`] decides which keys are trusted, from approvals and signed statements.
 //! 4. [`link`] connects to a peer over TLS, in which the peer proves its key, and carries messages.
 //!
-//! A worker that a batch system starts finds its runner without discovery, by [`pilot`].
+//! A worker needs none of the first three to [`join`] a run: it has an address and a secret.
 //!
 //! Threads: one thread owns the UDP sockets. Links live on the arbiter that opened them.
 //!
@@ -23,9 +23,9 @@ use std::path::PathBuf;
 
 pub mod discovery;
 pub mod host;
+pub mod join;
 pub mod link;
 pub mod membership;
-pub mod pilot;
 pub mod trust;
 
 /// Returns an IPv4 address that came through an IPv6 socket as IPv4, and any other one unchanged: `SocketAddr::set_ip`

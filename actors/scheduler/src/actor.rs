@@ -35,6 +35,8 @@ pub struct Join {
     pub slots: Option<usize>,
     /// Maximum number of HEAVY tests among these; 0 counts as 1.
     pub max_heavy: usize,
+    /// The [builds](flotilla_messages::Entry::build) that it cannot run.
+    pub lacks: Vec<u32>,
     /// The recipient of the executor's orders.
     pub orders: Recipient<Order>,
 }
@@ -214,6 +216,7 @@ impl Handler<Join> for Scheduler {
             credit,
             slots,
             max_heavy,
+            lacks,
             orders,
         } = join;
         self.executors.insert(executor, orders);
@@ -223,6 +226,7 @@ impl Handler<Join> for Scheduler {
             credit,
             slots,
             max_heavy,
+            lacks,
         });
     }
 }

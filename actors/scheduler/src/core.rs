@@ -87,9 +87,13 @@ impl Default for SchedulerCore {
 impl SchedulerCore {
     /// Creates a scheduler for a new run.
     pub fn new(options: SchedulerOptions) -> Self {
+        let mut table = Table::new(options.unsorted);
+        if options.by_build {
+            table.separate_builds();
+        }
         Self {
             expected_duration: options.expected_duration,
-            table: Table::new(options.unsorted),
+            table,
             all_found: false,
             executors: Executors::default(),
             sweeps: Sweeps::default(),
@@ -195,6 +199,7 @@ impl SchedulerCore {
             self.give_up_holders(now, effects);
         }
         self.give_up_refused(now, effects);
+        self.notice_unfit(now, effects);
     }
 
     fn apply(&mut self, now: Instant, input: Input, effects: &mut Vec<Effect>) {
@@ -225,6 +230,7 @@ impl SchedulerCore {
                 credit,
                 slots,
                 max_heavy,
+                lacks,
             } => {
                 let quarantined = self.executors.is_quarantined(&place);
                 if self.ending.has_begun() || quarantined {
@@ -237,8 +243,9 @@ impl SchedulerCore {
                     log::debug!("{executor:?} may not join: {place:?} gets no more tests");
                 } else {
                     log::debug!("{executor:?} joins at {place:?} with a credit of {credit}");
-                    self.executors
-                        .join(executor, Executor::new(place, credit, slots, max_heavy));
+                    let mut joined = Executor::new(place, credit, slots, max_heavy);
+                    joined.lacks = lacks;
+                    self.executors.join(executor, joined);
                 }
             }
             Input::Rated { executor, permille } => {

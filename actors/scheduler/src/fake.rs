@@ -31,6 +31,7 @@ pub fn case(id: CaseId, words: &[&str]) -> TestCase {
 pub fn entry(number: u64) -> Entry {
     Entry {
         id: CaseId(number),
+        build: 0,
         slow: false,
         heavy: false,
         serial: false,

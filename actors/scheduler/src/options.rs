@@ -18,6 +18,8 @@ pub struct SchedulerOptions {
     pub infra_retries: u32,
     /// Whether tests start in the order in which they are found (`--no-sorting`, `--shuffle`).
     pub unsorted: bool,
+    /// Whether some executors can run only some builds, so that the tests of each build need a queue of their own.
+    pub by_build: bool,
     /// Returns how long the test with this [`history_key`](flotilla_messages::Entry::history_key) took in earlier runs.
     /// The scheduler calls it once for each test that is found, so it must not wait for a disk.
     pub expected_duration: Box<dyn Fn(u64) -> Option<Duration>>,
@@ -32,6 +34,7 @@ impl Default for SchedulerOptions {
             failure_limit: FailureLimit::default(),
             infra_retries: INFRA_RETRIES,
             unsorted: false,
+            by_build: false,
             expected_duration: Box::new(|_| None),
         }
     }

@@ -30,6 +30,9 @@ pub trait PeerSource: Debug {
     /// Returns how often a test that is suspected of killing executors runs alone on a peer before it is given up.
     fn infra_retries(&self) -> u32;
 
+    /// Whether some peers may get only some of the builds.
+    fn has_several_platforms(&self) -> bool;
+
     /// Whether commands such as ssh will be started on this machine. The processes that these leave are not the run's.
     fn launches_workers(&self) -> bool;
 

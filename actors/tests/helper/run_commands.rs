@@ -151,6 +151,7 @@ impl Cases for Commands {
     fn entries(&self) -> Box<dyn Iterator<Item = Entry> + Send + '_> {
         let entry = |id| Entry {
             id: CaseId(id),
+            build: 0,
             slow: false,
             heavy: false,
             serial: false,

@@ -58,12 +58,17 @@ impl Network {
             (!launch.ssh.hosts.is_empty(), "--ssh"),
             (launch.slurm.pilots > 0, "--slurm"),
             (!launch.commands.is_empty(), "--launch"),
+            (launch.join.listen.is_some(), "--listen"),
             (remote.url.is_some(), "--remote"),
         ];
         match options.into_iter().find(|(is_set, _)| *is_set) {
             Some((_, option)) if machines.network != NetworkUse::Off => Err(ExecutorsError(option)),
             _ => Ok(Self::default()),
         }
+    }
+
+    pub fn listen(&mut self) -> Result<(), ExecutorsError> {
+        Ok(())
     }
 
     pub fn uses_cache(&self, _: &Machines) -> bool {

@@ -1,6 +1,7 @@
 //! The options for machines without a daemon. They override the tables `[launch]` and `[remote]` of `runner.toml`.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use flotilla_messages::SshHost;
@@ -36,6 +37,19 @@ options! {
         /// Can be repeated.
         [program] #[arg(long = "launch", value_name = "COMMAND", conflicts_with = "no_network")]
         pub launch_commands: Vec<String>,
+
+        /// Also run tests on the workers that connect to this address, such as 0.0.0.0:7000, with 'runner worker --join'.
+        /// Both sides read a secret from FLOTILLA_JOIN_SECRET; 'runner worker --new-secret' makes one.
+        [network] #[arg(long, value_name = "ADDR:PORT", conflicts_with = "no_network")]
+        pub listen: Option<Checked<SocketAddr>>,
+
+        /// Accept only workers with this --join-id, such as the number of the CI run.
+        [network] #[arg(long, value_name = "ID")]
+        pub join_id: Option<String>,
+
+        /// Read the secret of --listen from this file instead, which must have the mode 0600.
+        [secret] #[arg(long, value_name = "FILE")]
+        pub join_secret_file: Option<PathBuf>,
 
         /// Also run tests on this server of the Remote Execution API. The table remote in runner.toml has further settings.
         [network] #[arg(long = "remote", value_name = "grpc[s]://HOST[:PORT][/INSTANCE]", conflicts_with = "no_network")]

@@ -333,6 +333,10 @@ options! {
         [harmless] #[arg(long, value_name = "NAME", help_heading = heading::REPORTS)]
         pub junittestsuite: Option<String>,
 
+        /// What 'runner runs merge' calls this run's configuration in a matrix [default: its platform and its build].
+        [harmless] #[arg(long, value_name = "LABEL", help_heading = heading::REPORTS)]
+        pub label: Option<String>,
+
         /// Write results to this file as TAP, while the tests run.
         [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]

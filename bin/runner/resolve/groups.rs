@@ -412,8 +412,10 @@ impl Given<'_> {
 
     fn network(&self) -> NetworkUse {
         let given = &self.args.executors;
-        let names_workers =
-            !given.ssh.is_empty() || !given.launch_commands.is_empty() || given.slurm > Some(0);
+        let names_workers = !given.ssh.is_empty()
+            || !given.launch_commands.is_empty()
+            || given.slurm > Some(0)
+            || given.listen.is_some();
         // An option that names a machine overrides `no-network` of a file.
         if self.settings.no_network && !names_workers && given.remote_url.is_none() {
             NetworkUse::Off
@@ -440,6 +442,13 @@ impl Given<'_> {
             .args
             .extend(given.slurm_args.iter().flat_map(|words| words.0.clone()));
         slurm.listen = given.slurm_listen.clone().or(slurm.listen.take());
+        let join = &mut launch.join;
+        join.listen = given.listen.clone().or(join.listen.take());
+        join.id = given.join_id.clone().or(join.id.take());
+        if let Some(file) = &given.join_secret_file {
+            // The paths of the table begin at the root, but a typed one begins here.
+            join.secret_file = Some(std::path::absolute(file).unwrap_or_else(|_| file.clone()));
+        }
         launch
     }
 
@@ -502,6 +511,7 @@ impl Given<'_> {
             },
             slow_tests_cutoff: settings.slow_tests_cutoff,
             junittestsuite: settings.junittestsuite.clone(),
+            label: settings.label.clone().filter(|label| !label.is_empty()),
             opens_html: control.open,
             updates_expected: args.special.update,
             github,

@@ -117,6 +117,12 @@ fn of_executors(given: &Given<'_>, request: &Request) -> Vec<String> {
             notes.push("warning: --slurm-listen has no effect without --slurm".into());
         }
     }
+    let configures_join = typed.join_id.is_some() || typed.join_secret_file.is_some();
+    if machines.launch.join.listen.is_none() && configures_join {
+        notes.push(
+            "warning: --join-id and --join-secret-file have no effect without --listen".into(),
+        );
+    }
     if machines.remote.url.is_none() && typed.remote_cache.is_some() {
         notes.push("warning: --remote-cache has no effect without --remote".into());
     }

@@ -5,6 +5,7 @@
 //! are read, sizes are checked before anything is allocated, and [`survey()`] limits the size of the unfolded tree,
 //! because one small directory named a thousand times is a large tree.
 
+mod difference;
 mod directory;
 mod pack;
 mod survey;
@@ -15,6 +16,9 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+pub use difference::{
+    Base, DifferencePiece, MAX_BASES, MAX_PATCHED_SIZE, difference, max_difference_size, patch,
+};
 pub use directory::{
     Directory, DirectoryEntry, DirectoryError, EntryKind, FileMode, MAX_DIRECTORY_SIZE,
     MAX_ENTRIES, MAX_NAME_SIZE, MAX_TARGET_SIZE, Name, NameError, Target, TargetError,

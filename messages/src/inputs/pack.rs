@@ -6,7 +6,7 @@
 //! ```
 //!
 //! One message per blob would make small files three times as large, since compression could not exploit what they
-//! have in common. Only this file uses `zstd`. Numbers are big-endian.
+//! have in common. Numbers are big-endian.
 //!
 //! A whole blob has zeros instead of its digest. The receiver has to hash it anyway, and digests do not compress: they
 //! are a tenth of a pack of tests.

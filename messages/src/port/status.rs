@@ -1,4 +1,4 @@
-//! The Status port: daemons exchange trust statements.
+//! The Status port: daemons exchange trust statements, and hints at each other's addresses.
 //!
 //! The first message of either side is [`TrustYouNow`](StatusMessage::TrustYouNow), and the only one if the other
 //! side's key is not trusted. A side that receives it over a link to a trusted key knows that it is trusted in turn,
@@ -14,6 +14,7 @@ use serde_bytes::ByteBuf;
 
 use super::activity::Activity;
 use crate::Fingerprint;
+use crate::hint::SignedHint;
 use crate::pairing::PairingMessage;
 
 /// The port's number, unless it is configured.
@@ -21,6 +22,9 @@ pub const STATUS_PORT: u16 = 9994;
 
 /// The maximum number of issuers in one [`Serials`](StatusMessage::Serials) or [`Want`](StatusMessage::Want).
 pub const MAX_ISSUERS: usize = 512;
+
+/// The maximum number of hints that one message has or requests.
+pub const MAX_HINTS: usize = 128;
 
 /// The largest statement, in bytes, that fits into the single message accepted from a key that is not trusted.
 pub const MAX_BYTES_TO_STRANGERS: usize = 3 << 10;
@@ -48,6 +52,19 @@ pub enum StatusMessage {
     Pairing(PairingMessage),
     /// A message for people who watch the cluster.
     Watch(WatchMessage),
+    /// A message about where machines are.
+    Hint(HintMessage),
+}
+
+/// A message about where machines are.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum HintMessage {
+    /// Hints of any keys: the sender's own, on each new link and whenever it changes, or those that were requested.
+    Hints(Vec<SignedHint>),
+    /// A request for the hints of these issuers, as far as the receiver has any with higher serials.
+    Want(Vec<Serial>),
+    /// The sender sees the receiver at this address. Behind NAT, no interface of the receiver has it.
+    SeenAt(IpAddr),
 }
 
 /// A message about what a machine is doing.
@@ -61,12 +78,12 @@ pub enum WatchMessage {
     Activity(Box<Activity>),
 }
 
-/// The serial of one key's statement.
+/// The serial of one key's statement or hint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Serial {
     /// The key that issued it.
     pub issuer: Fingerprint,
-    /// The serial of the statement.
+    /// The serial.
     pub serial: u64,
 }
 
@@ -91,6 +108,9 @@ impl StatusMessage {
         match self {
             Self::Serials(serials) => serials.len() <= MAX_ISSUERS,
             Self::Want(issuers) => issuers.len() <= MAX_ISSUERS,
+            Self::Hint(HintMessage::Hints(hints)) => hints.len() <= MAX_HINTS,
+            Self::Hint(HintMessage::Want(issuers)) => issuers.len() <= MAX_HINTS,
+            Self::Hint(HintMessage::SeenAt(_)) => true,
             // The reader of a statement checks its length first.
             Self::TrustYouNow(_) | Self::Statement(_) | Self::Load(_) | Self::Pairing(_) => true,
             Self::Ping | Self::Pong | Self::Twin(_) | Self::Watch(_) => true,

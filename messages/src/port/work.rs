@@ -14,6 +14,9 @@
 //!
 //! A peer with an empty store sends `WantAll` instead, and gets the tree without a round trip for each level.
 //!
+//! **Differences.** A peer that has some of the packet's bases says so by `Bases`. The client may then answer `Want` for a
+//! large blob with `Difference`. If that does not give the blob, the peer sends `Want` again, and gets it whole.
+//!
 //! **Large blobs from peer to peer.** If another peer of the run already has a blob, a client may answer `Want` with
 //! `Elsewhere`, once for each blob. It names a key, never an address. If the peer has a link to that holder, it connects
 //! to the holder's Work port and sends `Fetch` with the client's [`Ticket`] instead of waiting for its turn:
@@ -40,7 +43,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
-use crate::inputs::{Digest, Pack};
+use crate::inputs::{DifferencePiece, Digest, MAX_BASES, MAX_PACK_SIZE, Pack};
 use crate::ticket::Ticket;
 use crate::{Fingerprint, Judgement, Outcome, Output, TestCase, TestName};
 
@@ -55,6 +58,8 @@ pub const LARGE_BLOB: u64 = 1 << 20;
 pub const MAX_LEASES: usize = 256;
 /// The reason in Bye if a peer that drains has sent its last result.
 pub const DRAINED: &str = "it has drained";
+/// The reason in Bye if a client has no more use for a peer.
+pub const RUN_IS_OVER: &str = "the run is over";
 /// What the user is told after the name of a peer that drains.
 pub const IS_DRAINING: &str = "is draining: it starts no more tests for now";
 /// The maximum number of entries in one [`News`](WorkMessage::News); it is sent earlier after [`NEWS_WAIT`] or
@@ -87,6 +92,10 @@ pub enum WorkMessage {
     WantAll,
     /// Client to peer: some of the wanted blobs.
     Pack(Pack),
+    /// Peer to client, at most once and before any `Want`: it has these of the packet's bases.
+    Bases(Vec<Digest>),
+    /// Client to peer: a piece of a wanted blob's difference from one of those bases.
+    Difference(DifferencePiece),
     /// Peer to client: from now on, accept this many leases at a time.
     Ready {
         /// The peer's slots, plus what a round trip needs.
@@ -219,6 +228,8 @@ impl WorkMessage {
     pub fn is_within_limits(&self) -> bool {
         match self {
             Self::Want(digests) => digests.len() <= MAX_WANTED,
+            Self::Bases(digests) => digests.len() <= MAX_BASES,
+            Self::Difference(piece) => piece.bytes.len() <= MAX_PACK_SIZE,
             Self::Elsewhere { blobs, .. } | Self::Fetch { blobs, .. } => blobs.len() <= MAX_FETCHED,
             Self::Assign(leases) => leases.len() <= MAX_LEASES,
             Self::Withdraw(leases) => leases.len() <= MAX_LEASES,

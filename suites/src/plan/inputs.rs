@@ -117,7 +117,7 @@ impl Inputs {
     }
 
     /// Adds the inputs of another product. Engines outside the tree get directories that this product does not use.
-    pub(crate) fn merge(&mut self, other: Self) {
+    pub fn merge(&mut self, other: Self) {
         let Self {
             chosen,
             engines,

@@ -243,6 +243,7 @@ impl<'a> Instance<'a> {
     pub fn entry(self) -> Entry {
         Entry {
             id: self.id(),
+            build: 0,
             slow: self.test.tree.is_slow(self.outcomes),
             heavy: self.outcomes.has(Outcomes::HEAVY),
             serial: self.test.suite.kind.is_serial(),

@@ -373,10 +373,18 @@ impl Products {
     /// [`Bound`] if something exists only on this machine.
     pub fn inputs(&self) -> Result<Inputs, Bound> {
         let mut all = Inputs::default();
-        for tree in self.trees() {
-            all.merge(tree.inputs()?);
+        for inputs in self.inputs_of_builds()? {
+            all.merge(inputs);
         }
         Ok(all)
+    }
+
+    /// Returns the inputs of each [build](Entry::build).
+    ///
+    /// # Errors
+    /// As [`inputs`](Self::inputs).
+    pub fn inputs_of_builds(&self) -> Result<Vec<Inputs>, Bound> {
+        self.trees().map(Tree::inputs).collect()
     }
 
     /// Returns how the environment of tests differs from the caller's.
@@ -482,6 +490,7 @@ impl Products {
                 let index = round * self.count() + product;
                 tree.entries().map(move |entry| Entry {
                     id: with_index(entry.id, index),
+                    build: product,
                     ..entry
                 })
             })

@@ -159,6 +159,7 @@ mod tests {
     fn entries(count: u64) -> impl Iterator<Item = Entry> + Clone + Send {
         let entry = |id| Entry {
             id: CaseId(id),
+            build: 0,
             slow: false,
             heavy: false,
             serial: false,

@@ -11,15 +11,15 @@ declare -gA machines=()
 
 # Runs the command $2 on the machine $1, in the current directory if that machine has it.
 #
-# `peerd pair` must run on two machines at once. So on anna it also starts on bob, and both answer y. If the page goes
-# on with `bob$ peerd pair`, that shows bob's screen.
+# `peerd pair` must run on two machines at once. So on anna or carl it also starts on bob, and both answer y. If the page
+# goes on with `bob$ peerd pair`, that shows bob's screen.
 on() {
   [ -n "${machines[$1]:-}" ] || plug_in "$1" || return
   case "$1 $2" in
-    'anna peerd pair'*)
+    'anna peerd pair'* | 'carl peerd pair'*)
       answering bob '[y/n]' y 'peerd pair' >"$SCRATCH/bob.paired" &
       local bob=$!
-      answering anna '[y/n]' y "$2" && wait $bob
+      answering "$1" '[y/n]' y "$2" && wait $bob
       ;;
     'bob peerd pair') cat "$SCRATCH/bob.paired" ;;
     *) as_user "$1" "$2" ;;

@@ -195,15 +195,16 @@ fn shards_of_different_runs_are_not_merged() {
     };
     shard("a", "1 --no-variants");
     for (commit, words, what) in [
-        ("b", "2 --no-variants", "commits"),
-        ("a", "2 --no-variants --extra-flags=--x", "configurations"),
-        ("a", "2 --variants=default,stress", "variants"),
+        ("b", "2 --no-variants", "the commits differ"),
+        (
+            "a",
+            "2 --no-variants --extra-flags=--x",
+            "shard 2 of 2 is missing for '",
+        ),
+        ("a", "2 --variants=default,stress", "the variants differ"),
     ] {
         shard(commit, words);
-        printed(
-            &runner(&tree, "runs merge 1 last", 2),
-            &format!("the {what} differ"),
-        );
+        printed(&runner(&tree, "runs merge 1 last", 2), what);
     }
 }
 

@@ -4,6 +4,7 @@ mod commands;
 mod conclusions;
 mod events;
 mod faults;
+mod matrix;
 mod pictures;
 mod replay;
 mod why;

@@ -1,9 +1,11 @@
-//! The real runner with workers and servers: by a command, by ssh, by Slurm and by the Remote Execution API.
+//! The real runner with workers and servers: by a command, by joining, by ssh, by Slurm and by the Remote Execution API.
 //!
-//! All but `launch` and `stand_ins` need root and the real programs, which `.ci/full` installs; see `site.sh`.
+//! All but `inputs`, `join`, `launch` and `stand_ins` need root and the real programs, which `.ci/full` installs; see `site.sh`.
 
 #[cfg(feature = "remote")]
 mod buildbox;
+mod inputs;
+mod join;
 mod launch;
 #[cfg(feature = "remote")]
 mod remote;

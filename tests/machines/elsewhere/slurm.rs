@@ -86,24 +86,14 @@ fn a_pilot_needs_the_token_of_its_run() {
     let other_run = start();
     let other = files().find(|file| *file != own).unwrap();
     assert_eq!(own.metadata().unwrap().permissions().mode() & 0o777, 0o600);
-    let [own, other] = [own, other].map(|file| {
-        fs::read_to_string(file)
-            .unwrap()
-            .parse::<toml::Table>()
-            .unwrap()
-    });
-    for (key, words) in [
-        ("token", "does not accept this token"),
-        ("runner", "cannot reach the runner"),
-    ] {
-        let mut wrong = own.clone();
-        wrong[key] = other[key].clone();
-        fs::write(site.path("wrong"), wrong.to_string()).unwrap();
-        site.run(&format!(
-            "chmod 600 wrong; {runner} worker --connect=wrong --pilot=1 --store=store 2>said; [ $? = 5 ]", runner = runner_path()));
-        let said = fs::read_to_string(site.path("said")).unwrap();
-        assert!(said.contains(words), "{said}");
-    }
+    let address = run.seen.split_whitespace().last().unwrap();
+    site.run(&format!(
+        "{} worker --join={address} --join-secret-file={} --pilot=1 --store=store 2>said; [ $? = 2 ]",
+        runner_path(),
+        other.display()
+    ));
+    let said = fs::read_to_string(site.path("said")).unwrap();
+    assert!(said.contains("has another secret"), "{said}");
     site.run("scancel 2 && scontrol release 1");
     says(&run.end(), 0, &["1 on slurm-1"]);
     says(&other_run.end(), 5, &["its job was cancelled"]);

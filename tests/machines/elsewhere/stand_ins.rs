@@ -199,7 +199,7 @@ fn with_slurm() -> Desk {
     desk.install(
         "sbatch",
         r#"[ "$SBATCH_ACCOUNT" = lab ] || { echo 'Name an account'; exit 1; }
-        shift $(($# - 2)); echo "$@" >"$SITE/job"; : >"$SITE/calls"
+        until [ "${1##*/}" = pilot.sh ]; do shift; done; echo "$@" >"$SITE/job"; : >"$SITE/calls"
         [ -n "$CALLS" ] || start-pilot
         eval "$LAST""#,
     );

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use rustix::process::Signal;
 
 use super::fleet::{Fleet, damage_store, freeze, kill_and_start, kill_job_processes};
-use super::run::{Ended, Known, Run};
+use super::run::{Ended, Known, LISTEN, Run, SECRET, Worker};
 use super::wire::Lossy;
 use support::bridge::Host;
 use support::until;
@@ -77,6 +77,8 @@ enum Fault {
     Island,
     /// The runner is frozen until its peers have given it up.
     Sleep,
+    /// Two workers join, from the machines of the first two peers, and one of them is killed this many verdicts later.
+    Workers(usize),
     /// SIGKILL of the runner.
     Runner,
 }
@@ -84,7 +86,7 @@ enum Fault {
 impl Fault {
     fn thrown(dice: &mut fastrand::Rng) -> Self {
         let peer = dice.usize(..4);
-        match dice.u8(..20) {
+        match dice.u8(..24) {
             0 => Self::Kill(peer),
             1 => Self::Reboot(peer),
             2 => Self::Restart(peer),
@@ -104,7 +106,8 @@ impl Fault {
             16 => Self::RebootAll,
             17 => Self::RestartAll,
             18 => Self::Outage,
-            _ => Self::Runner,
+            19 => Self::Runner,
+            _ => Self::Workers(dice.usize(..30)),
         }
     }
 
@@ -131,6 +134,7 @@ impl Fault {
         match self {
             _ if self == other => true,
             Self::RebootAll | Self::RestartAll => other.peer().is_some(),
+            Self::Workers(_) => matches!(other, Self::Workers(_)),
             Self::Island => matches!(other, Self::Outage | Self::PeersOnly),
             _ => self.peer().is_some() && self.peer() == other.peer(),
         }
@@ -194,18 +198,28 @@ impl Scene<'_> {
         } else {
             "--local-jobs=1"
         };
-        let mut run = Run::start(&self.fleet.own, self.known, &[jobs]);
+        let mut args = vec![jobs];
+        if self
+            .plan
+            .iter()
+            .any(|(_, fault)| matches!(fault, Fault::Workers(_)))
+        {
+            args.push(LISTEN);
+        }
+        let mut run = Run::start(&self.fleet.own, self.known, &args);
+        let mut workers = Vec::new();
         let rival = self
             .has(Fault::Rival)
             .then(|| Run::start(&self.fleet.own, rival, &["mjsunit/pass*"]));
         for (verdicts, fault) in &self.plan {
             // If the run is over before that, the fault happens to an idle fleet.
             run.reaches(|run| run.verdicts() >= *verdicts);
-            self.happen(*fault, &mut run);
+            self.happen(*fault, &mut run, &mut workers);
         }
         let ended = run.end();
         let ended = (!self.has(Fault::Runner)).then_some(ended);
         let rival = rival.map(Run::end);
+        drop(workers);
         drop(slow);
         for (_, fault) in &self.plan {
             self.mend(*fault);
@@ -213,7 +227,7 @@ impl Scene<'_> {
         (ended, rival)
     }
 
-    fn happen(&self, fault: Fault, run: &mut Run) {
+    fn happen(&self, fault: Fault, run: &mut Run, workers: &mut Vec<Worker>) {
         let fleet = self.fleet;
         // Only visible while the daemon on the runner's machine runs and is connected.
         let suspected = |peer: &Host| {
@@ -262,6 +276,14 @@ impl Scene<'_> {
                     fleet.until_free();
                 }
                 run.freeze(false);
+            }
+            Fault::Workers(later) => {
+                let start = |peer| Worker::start(&self.peer(peer).namespace, &fleet.own, SECRET);
+                workers.extend([start(0), start(1)]);
+                let verdicts = run.verdicts() + later;
+                // A run that an earlier fault has frozen or cut off may get no further.
+                while run.verdicts() < verdicts && run.has_news(Duration::from_secs(1)) {}
+                workers.pop();
             }
             Fault::Runner => run.kill(),
             Fault::Slow | Fault::Rival | Fault::Damage(_) | Fault::PeersOnly => {}
@@ -326,6 +348,10 @@ fn series(next_seed: impl Fn() -> Option<u64>) -> Vec<Result<usize, u64>> {
     let mut results = Vec::new();
     loop {
         let fleet = Fleet::with_disks(&[Some(DISK); 4]);
+        // From now on, these peers are found by their addresses alone.
+        for name in ["p3", "p4"] {
+            fleet.bridge.drop_datagrams(name);
+        }
         let known = Known::mixed(TESTS).with_large_file();
         let rival = Known::of(TESTS / 3, "sleep 0.1");
         loop {
@@ -348,7 +374,7 @@ fn series(next_seed: impl Fn() -> Option<u64>) -> Vec<Result<usize, u64>> {
 }
 
 #[test]
-#[ignore = "needs root, namespaces, python3"]
+#[ignore = "needs root, namespaces, python3, nft"]
 fn many_runs_with_random_faults_lose_nothing() {
     let first = setting("FLOTILLA_CHAOS_SEED").unwrap_or(0);
     let wanted = std::env::var("FLOTILLA_CHAOS_WITH").unwrap_or_default();

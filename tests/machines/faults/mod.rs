@@ -7,6 +7,7 @@
 mod chaos;
 mod fleet;
 mod losses;
+mod networks;
 mod run;
 mod wire;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read};
-use std::process::{Child, ExitStatus, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -10,10 +10,61 @@ use std::time::{Duration, Instant};
 use quick_junit::{Report, TestCaseStatus};
 use rustix::process::{Pid, Signal, kill_process};
 use support::bridge::{Host, inside};
-use support::{Fixture, json};
+use support::{Fixture, json, runner_path};
 
 /// Maximum time without any output. The longest silence of a run is the wait for a silent peer.
 const PATIENCE: Duration = Duration::from_secs(60);
+
+/// The secret of all runs that listen for workers.
+pub const SECRET: &str = "a secret of more than thirty-two characters";
+/// The option with which they do.
+pub const LISTEN: &str = "--listen=0.0.0.0:7000";
+
+/// A worker that joins the runs of one machine. It is killed when this is dropped.
+pub struct Worker {
+    pub process: Child,
+    _store: tempfile::TempDir,
+}
+
+impl Worker {
+    /// Starts a worker with two slots in a namespace.
+    pub fn start(namespace: &str, runner: &Host, secret: &str) -> Self {
+        let store = tempfile::tempdir().unwrap();
+        let mut command = Command::new(runner_path());
+        command
+            .args([
+                "worker",
+                "-j2",
+                &format!("--join={}:7000", runner.address),
+                "--store",
+            ])
+            .arg(store.path())
+            .env("FLOTILLA_JOIN_SECRET", secret);
+        let process = inside(namespace, &command)
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap();
+        Self {
+            process,
+            _store: store,
+        }
+    }
+
+    /// Waits for the worker's end, and returns its exit code.
+    pub fn end(&mut self) -> Option<i32> {
+        support::until("the worker has ended", || {
+            self.process.try_wait().unwrap().is_some()
+        });
+        self.process.wait().unwrap().code()
+    }
+}
+
+impl Drop for Worker {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
 
 /// A runner that was started.
 pub struct Run {
@@ -57,6 +108,7 @@ impl Run {
             .arg(reports.path().join("results.json"))
             .args(args)
             .env("FLOTILLA_HOME", on.machine.path(""))
+            .env("FLOTILLA_JOIN_SECRET", SECRET)
             .env("TMPDIR", known.tree.path("out"))
             .env_remove("LD_LIBRARY_PATH");
         let mut command = inside(&on.namespace, &command);
@@ -116,6 +168,12 @@ impl Run {
         {
             self.seen.push(line);
         }
+    }
+
+    /// Waits for the next line, but no longer than this. Returns whether it has come.
+    pub fn has_news(&mut self, time: Duration) -> bool {
+        let line = self.lines.recv_timeout(time);
+        line.map(|line| self.seen.push(line)).is_ok()
     }
 
     /// Waits until these peers take part and this many tests have their verdicts.

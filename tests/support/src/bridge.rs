@@ -16,6 +16,8 @@ static BRIDGES: AtomicUsize = AtomicUsize::new(0);
 pub struct Bridge {
     name: String,
     hosts: Vec<String>,
+    /// The namespaces behind those hosts that are routers.
+    hidden: Vec<String>,
 }
 
 impl Bridge {
@@ -26,6 +28,7 @@ impl Bridge {
         let mut bridge = Self {
             name,
             hosts: Vec::new(),
+            hidden: Vec::new(),
         };
         bridge.lay(hosts).unwrap();
         bridge
@@ -74,6 +77,47 @@ impl Bridge {
         1 + self.hosts.iter().position(|host| host == name).unwrap()
     }
 
+    /// Adds rules of nftables to a host.
+    pub fn filter(&self, name: &str, rules: &str) {
+        ip(&format!("netns exec {} nft {rules}", self.host(name))).unwrap();
+    }
+
+    /// Lets no datagram reach a host or leave it, as in a routed network or a VPN.
+    pub fn drop_datagrams(&self, name: &str) {
+        // A datagram that is dropped on its way out would be an error for its sender, so it goes to the discard port.
+        for (hook, fate) in [("input", "drop"), ("output", "udp dport set 9")] {
+            let chain = format!("type filter hook {hook} priority 0; meta l4proto udp {fate};");
+            self.filter(
+                name,
+                &format!("table inet quiet {{ chain {hook} {{ {chain} }}; }}"),
+            );
+        }
+    }
+
+    /// Makes a host a router with NAT that lets no connection in. Returns the namespace of the machine behind it.
+    pub fn hide(&mut self, name: &str) -> String {
+        let router = self.host(name);
+        let hidden = format!("{router}-hidden");
+        ip(&format!("netns add {hidden}")).unwrap();
+        self.hidden.push(hidden.clone());
+        for words in [
+            format!("-n {router} link add lan type veth peer name eth0 netns {hidden}"),
+            format!("-n {router} address add 192.168.0.1/24 dev lan"),
+            format!("-n {router} link set lan up"),
+            format!("-n {hidden} address add 192.168.0.2/24 broadcast + dev eth0"),
+            format!("-n {hidden} link set lo up"),
+            format!("-n {hidden} link set eth0 up"),
+            format!("-n {hidden} route add 10.78.0.0/24 via 192.168.0.1"),
+        ] {
+            ip(&words).unwrap();
+        }
+        let mut forward = Command::new("sh");
+        forward.args(["-c", "echo 1 > /proc/sys/net/ipv4/ip_forward"]);
+        succeeded(inside(&router, &forward).output().unwrap());
+        self.filter(name, "table ip nat { chain out { type nat hook postrouting priority 100; oifname eth0 masquerade; }; }");
+        hidden
+    }
+
     /// Plugs a host's cable in, or unplugs it.
     pub fn plug(&self, name: &str, plugged: bool) {
         let state = if plugged { "up" } else { "down" };
@@ -90,6 +134,9 @@ impl Drop for Bridge {
     fn drop(&mut self) {
         for name in self.hosts().chain(["hub"]) {
             let _ = ip(&format!("netns delete {}", self.host(name)));
+        }
+        for namespace in &self.hidden {
+            let _ = ip(&format!("netns delete {namespace}"));
         }
     }
 }

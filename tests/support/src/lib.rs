@@ -389,9 +389,7 @@ pub fn json(path: &Path) -> serde_json::Value {
 pub fn add_words<'a>(command: &'a mut Command, words: &[&str]) -> &'a mut Command {
     for word in words {
         match word.split_once('=') {
-            Some((name, value)) if name.starts_with("FLOTILLA_RUNNER__") => {
-                command.env(name, value)
-            }
+            Some((name, value)) if name.starts_with("FLOTILLA_") => command.env(name, value),
             _ => command.arg(word),
         };
     }

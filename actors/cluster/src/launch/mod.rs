@@ -1,4 +1,4 @@
-//! Starts workers: by ssh, by any command, or as pilots of Slurm.
+//! Starts workers: by ssh, by any command, or as pilots of Slurm. Others join by themselves, through a [`Lobby`].
 //!
 //! [`Launchers::open`] turns a [`WorkerStart`] into a stream to a worker that has greeted. From there on, the worker is a
 //! peer like any other.
@@ -6,6 +6,7 @@
 //! Invariant: nothing that was started outlives the run, even if the runner is killed.
 
 mod binaries;
+mod lobby;
 mod process;
 mod slurm;
 mod ssh;
@@ -19,6 +20,7 @@ use std::time::Duration;
 
 use flotilla_messages::SshHost;
 use flotilla_messages::amount::bytes;
+use flotilla_net::join::SecretError;
 use flotilla_net::link::{ByteStream, WORKER, begin, find_line};
 use tokio::io::BufReader;
 use tokio::net::UnixStream;
@@ -26,6 +28,7 @@ use tokio::time::{sleep, timeout};
 
 use self::binaries::Binaries;
 pub use self::binaries::{own_platform, program_for};
+pub use self::lobby::{Lobby, LobbyNews};
 use self::slurm::Pilots;
 use self::ssh::SshSession;
 
@@ -89,6 +92,9 @@ pub enum LaunchError {
     /// No port can be opened for pilots.
     #[error("cannot listen for pilots (--slurm-listen): {0}")]
     Listen(#[source] io::Error),
+    /// There is no secret for the pilots.
+    #[error(transparent)]
+    Secret(#[from] SecretError),
     /// An error, and what the command had printed by then.
     #[error("{0}: {1}")]
     WithWords(#[source] Box<Self>, String),
@@ -128,7 +134,7 @@ pub struct Launchers {
     binaries: Binaries,
     /// How long a launcher may make no progress. A pilot may wait in its queue for any time.
     limit: Duration,
-    pilots: Rc<Pilots>,
+    pilots: Pilots,
 }
 
 impl Launchers {
@@ -139,7 +145,7 @@ impl Launchers {
             options,
             binaries,
             limit,
-            pilots: Rc::default(),
+            pilots: Pilots::default(),
         }
     }
 
@@ -153,12 +159,27 @@ impl Launchers {
         }
     }
 
-    /// Cancels the pilots. Takes a few seconds at most.
+    /// Tells a worker that connects by itself that the run has no use for it.
+    pub fn release(&self, start: &WorkerStart, reason: String) {
+        let (lobby, id) = match start {
+            WorkerStart::Joins(id) => (self.options.lobby.clone(), id.clone()),
+            WorkerStart::Pilot(number) => (self.pilots.lobby(), number.to_string()),
+            _ => return,
+        };
+        if let Some(lobby) = lobby {
+            lobby.release(&id, reason);
+        }
+    }
+
+    /// Sends away the workers that wait, and cancels the pilots. Takes a few seconds at most.
     pub async fn close(&self) {
+        if let Some(lobby) = &self.options.lobby {
+            lobby.close().await;
+        }
         self.pilots.close().await;
     }
 
-    /// Starts a worker, or waits for a pilot. Returns the stream for its link. `tell` gets news that read well after the
+    /// Starts a worker, or waits for one that connects. Returns the stream for its link. `tell` gets news that read well after the
     /// worker's name.
     ///
     /// # Errors
@@ -172,9 +193,9 @@ impl Launchers {
             let mut stream = self.greeted(start, tell).await?;
             match begin(&mut *stream).await {
                 Ok(()) => return Ok(stream),
-                // The next wait for the pilot ends when Slurm tells why it has left.
-                Err(error) if matches!(start, WorkerStart::Pilot(_)) => {
-                    log::debug!("a pilot has left: {error}");
+                // It may come back. The next wait for a pilot ends when Slurm tells why it has left.
+                Err(error) if start.connects() => {
+                    log::debug!("a worker has left: {error}");
                 }
                 Err(error) => return Err(LaunchError::Left(error)),
             }
@@ -267,6 +288,10 @@ impl Launchers {
                 }
             }
             WorkerStart::Pilot(number) => self.pilots.take(*number).await,
+            WorkerStart::Joins(id) => match &self.options.lobby {
+                Some(lobby) => Ok(lobby.take(id).await),
+                None => Err(LaunchError::Failed("this run does not listen".into())),
+            },
         }
     }
 }
@@ -282,9 +307,16 @@ pub enum WorkerStart {
     Socket(PathBuf),
     /// As the pilot with this number, from 1.
     Pilot(u32),
+    /// By somebody else. It has come to the run's lobby with this id.
+    Joins(String),
 }
 
 impl WorkerStart {
+    /// Whether the worker connects to the runner, so that the run can only wait for it.
+    pub fn connects(&self) -> bool {
+        matches!(self, Self::Pilot(_) | Self::Joins(_))
+    }
+
     /// Returns the setting that helps if the worker's directory is the reason why it is not used.
     pub fn way_out(&self, reason: &str) -> Option<String> {
         if !STORE_COMPLAINTS.iter().any(|words| reason.contains(words)) {
@@ -292,7 +324,7 @@ impl WorkerStart {
         }
         let key = match self {
             Self::Ssh(_) => "launch.ssh.store",
-            Self::Command(_) | Self::Socket(_) => "the worker's --store",
+            Self::Command(_) | Self::Socket(_) | Self::Joins(_) => "the worker's --store",
             Self::Pilot(_) => "launch.slurm.store",
         };
         Some(format!(
@@ -312,6 +344,8 @@ pub struct LaunchOptions {
     pub ssh: SshOptions,
     /// The options of Slurm, if the run has pilots.
     pub slurm: Option<SlurmOptions>,
+    /// Where workers join, if the run listens for them.
+    pub lobby: Option<Rc<Lobby>>,
 }
 
 /// How ssh is run.

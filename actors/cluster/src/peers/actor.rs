@@ -1,7 +1,7 @@
 //! The actor that starts and ends the proxies of peers.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,7 +11,7 @@ use actix::{
     WrapFuture,
 };
 use flotilla_execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId};
-use flotilla_messages::packet::WorkPacket;
+use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::wire::Hello;
 use flotilla_messages::{Cases, EventKind, ExecSettings, Fingerprint, PeerNews, PeerPart, Stacks};
 use flotilla_net::link;
@@ -21,16 +21,16 @@ use flotilla_scheduler::aggregator::{AggregatorMsg, ResultAggregator};
 use flotilla_scheduler::changes::InputWatch;
 use flotilla_scheduler::peers::{RunParts, StopPeers};
 use flotilla_scheduler::{HowMany, PeersWanted, Rated, Rates, Scheduler, TimeLeft};
-use flotilla_store::inputs::{ScanError, StatCache, scan};
+use flotilla_store::inputs::{Bases, ScanError, Selection, StatCache, scan};
 
 use super::PeersOptions;
 use super::core::{Effect, Input, PeersCore};
 use super::worth::{ESTIMATE_EVERY, JoinTime, is_worthwhile};
 use crate::daemon_client::PeerChange;
-use crate::launch::Launchers;
+use crate::launch::{Launchers, LobbyNews, WorkerStart};
 use crate::proxy::{
-    CaseMaker, Distrust, JobInputs, JobTerms, PeerLimits, PeerProxy, PortDialler, ProxyEvent,
-    ProxyEventKind, StopProxy, Target,
+    CaseMaker, Distrust, JobInputs, JobTerms, PeerLimits, PeerProxy, Platform, PortDialler,
+    ProxyEvent, ProxyEventKind, Reach, Scan, StopProxy, Target,
 };
 
 /// Maximum time to tell peers that the run is over.
@@ -43,6 +43,8 @@ const UNNEEDED: &str = "there was too little work for it";
 /// The peers of one run.
 pub struct Peers {
     options: PeersOptions,
+    /// The root of the tree.
+    root: PathBuf,
     /// The template of the work packets.
     packet: WorkPacket,
     limits: PeerLimits,
@@ -68,6 +70,10 @@ pub struct Peers {
     last_executor: u32,
     dialler: PortDialler,
     launchers: Rc<Launchers>,
+    /// The workers that have arrived before the inputs were known.
+    early_workers: Vec<Target>,
+    /// Whether the user was told that a worker had other keys. Anybody who reaches the port can cause that.
+    has_refused: bool,
     over: bool,
 }
 
@@ -76,16 +82,23 @@ pub struct Peers {
 #[rtype(result = "()")]
 struct PauseOver(usize);
 
+/// Something has happened at the port for workers.
+#[derive(Message)]
+#[rtype(result = "()")]
+struct FromLobby(LobbyNews);
+
 /// The scan for inputs has ended.
 #[derive(Message)]
 #[rtype(result = "()")]
-struct Scanned(Result<JobInputs, InputsError>);
+struct Scanned(Result<Vec<JobInputs>, InputsError>);
 
 /// Why the inputs for peers are not known.
 #[derive(Debug, thiserror::Error)]
 enum InputsError {
     #[error(transparent)]
     Scan(#[from] ScanError),
+    #[error("the run has no build")]
+    NoBuild,
     #[error("cannot start a thread for the inputs: {0}")]
     Thread(#[from] std::io::Error),
 }
@@ -96,11 +109,11 @@ enum InputsError {
 /// now, like this machine, and its verdicts name the changed files. To leave the file out would fail the tests that load it.
 #[derive(Default)]
 struct Scans {
-    first: Option<Rc<JobInputs>>,
+    first: Option<Rc<Scan>>,
     /// The latest of the other scans.
-    latest: Option<Rc<JobInputs>>,
+    latest: Option<Rc<Scan>>,
     /// The scan that each peer gets instead of the first, by the number of the peer.
-    offered: BTreeMap<usize, Rc<JobInputs>>,
+    offered: BTreeMap<usize, Rc<Scan>>,
     /// The peers that wait for a scan to end.
     waiting: Vec<usize>,
 }
@@ -114,14 +127,18 @@ impl Peers {
         run: RunParts,
         idle_local_executor: Option<ExecutorId>,
     ) -> Self {
-        // Each link fills in the recipient, the exporter and the time. The root and the number of tests are set later.
+        // Each link fills in what depends on its peer. The number of tests is set later.
         let packet = WorkPacket {
             offers_all: true,
             client_root: root.to_string_lossy().into_owned(),
             env: peers.env.clone(),
             exec,
-            ..WorkPacket::new(peers.engine.clone())
+            ..WorkPacket::new(Engine::Builtin)
         };
+        let mut core = PeersCore::new(idle_local_executor.is_some(), peers.infra_wait);
+        if peers.launch.lobby.is_some() {
+            core = core.listening();
+        }
         Self {
             dialler: dialler(&peers),
             limits: PeerLimits {
@@ -133,9 +150,10 @@ impl Peers {
                     Duration::ZERO
                 },
             },
-            core: PeersCore::new(idle_local_executor.is_some(), peers.infra_wait),
+            core,
             launchers: Rc::new(Launchers::new(peers.launch.clone(), peers.timeout)),
             options: peers,
+            root: root.to_owned(),
             packet,
             cases: run.cases,
             watch: run.watch,
@@ -149,6 +167,8 @@ impl Peers {
             proxies: BTreeMap::new(),
             executors: BTreeMap::new(),
             last_executor: 0,
+            early_workers: Vec::new(),
+            has_refused: false,
             over: false,
         }
     }
@@ -176,10 +196,7 @@ impl Peers {
     }
 
     fn join_time(&self) -> JoinTime {
-        JoinTime::new(
-            self.options.cache.with_file_name("joins"),
-            &self.options.inputs.root,
-        )
+        JoinTime::new(self.options.cache.with_file_name("joins"), &self.root)
     }
 
     /// Begins to bring peers in, now that they are worthwhile.
@@ -197,7 +214,12 @@ impl Peers {
                 .run_pilots(&|text| aggregator.do_send(AggregatorMsg::notice(text)))
                 .await;
         });
-        if !self.options.peers.is_empty() {
+        if let Some(lobby) = self.options.launch.lobby.clone() {
+            self.notice(format!("listening for workers at {}", lobby.address()));
+            let own = context.address();
+            actix_rt::spawn(lobby.serve(Rc::new(move |news| own.do_send(FromLobby(news)))));
+        }
+        if !self.options.peers.is_empty() || self.options.launch.lobby.is_some() {
             self.scan_once(context);
         }
     }
@@ -238,25 +260,32 @@ impl Peers {
 
     /// Finds the inputs, on a thread that the run's end does not wait for.
     fn scan(&self, context: &mut Context<Self>) {
-        let mut selection = self.options.inputs.clone();
+        let platforms = self.options.platforms.clone();
+        let bases = self.options.bases.clone();
         let cache = self.options.cache.clone();
         let own = context.address();
         let watch = Arc::clone(&self.watch);
         let again = self.job.is_some();
         let life = move || {
-            if again {
-                // A file that was deleted since the first scan is no error now.
-                selection
-                    .chosen
-                    .retain(|place| selection.root.join(place).symlink_metadata().is_ok());
-            }
             let mut cache = StatCache::load(cache);
-            let mut inputs = || {
+            let mut inputs = |(platform, mut selection): (Platform, Selection)| {
+                if again {
+                    // A file that was deleted since the first scan is no error now.
+                    selection
+                        .chosen
+                        .retain(|place| selection.root.join(place).symlink_metadata().is_ok());
+                }
                 let mut tree = starting_threads(|| scan(&selection, &mut cache))??;
                 let changed = watch.scanned(std::mem::take(&mut tree.scanned));
-                Ok(JobInputs::new(tree, changed))
+                let bases = bases.as_ref().map(|dir| Bases::open(dir, &tree));
+                Ok(JobInputs::new(
+                    platform,
+                    tree,
+                    bases.unwrap_or_default(),
+                    changed,
+                ))
             };
-            own.do_send(Scanned(inputs()));
+            own.do_send(Scanned(platforms.into_iter().map(&mut inputs).collect()));
             watch.index_inputs();
             if let Err(error) = cache.save() {
                 log::warn!("the next run will read all inputs again: {error}");
@@ -271,7 +300,7 @@ impl Peers {
     }
 
     /// Asks the scheduler for the number of tests, which each peer writes to its log, and then brings the peers in.
-    fn count(&self, inputs: JobInputs, context: &mut Context<Self>) {
+    fn count(&self, inputs: Scan, context: &mut Context<Self>) {
         let asked = self.scheduler.send(HowMany).into_actor(self);
         context.spawn(asked.map(|tests, this, context| {
             this.packet.tests = tests.unwrap_or_default();
@@ -281,15 +310,15 @@ impl Peers {
         }));
     }
 
-    fn bring_in(&mut self, inputs: JobInputs, context: &mut Context<Self>) {
-        let counts = inputs.tree.counts;
+    fn bring_in(&mut self, inputs: Scan, context: &mut Context<Self>) {
+        let counts = inputs.first.tree.counts;
         log::info!(
             "inputs: {} files, {} bytes, {} files read",
             counts.files,
             counts.bytes,
             counts.read
         );
-        if let Some(notice) = inputs.tree.unsent.notice() {
+        if let Some(notice) = inputs.first.tree.unsent.notice() {
             self.notice(notice);
         }
         let maker = match CaseMaker::start(Arc::clone(&self.cases), Arc::clone(&self.watch)) {
@@ -316,6 +345,9 @@ impl Peers {
         self.all_idle(UNNEEDED);
         let peers = std::mem::take(&mut self.options.peers);
         self.handle(Input::Begin(peers), context);
+        for target in std::mem::take(&mut self.early_workers) {
+            self.handle(Input::Arrived(target), context);
+        }
         self.follow_demand(context);
     }
 
@@ -333,7 +365,7 @@ impl Peers {
     }
 
     /// Dials the peers that waited for this scan. If it has failed, they soon ask for another.
-    fn rescanned(&mut self, scanned: Result<JobInputs, InputsError>, context: &mut Context<Self>) {
+    fn rescanned(&mut self, scanned: Result<Scan, InputsError>, context: &mut Context<Self>) {
         match scanned {
             Ok(inputs) => self.scans.latest = Some(Rc::new(inputs)),
             Err(error) => log::info!("cannot scan the inputs again: {error}"),
@@ -357,6 +389,7 @@ impl Peers {
                 this.follow_demand(context);
             }
         });
+        self.handle(Input::Tick, context);
         if self.core.has_reserve() {
             context.spawn(self.scheduler.send(PeersWanted).into_actor(self).map(
                 |wanted, this, context| {
@@ -393,6 +426,7 @@ impl Peers {
                     proxy.do_send(Distrust { key, reason });
                 }
             }
+            Effect::Release { start, reason } => self.launchers.release(&start, reason),
             Effect::Unresponsive { key, reason } => {
                 if let Some(daemon) = &self.options.daemon {
                     daemon.unresponsive(key, &reason);
@@ -478,6 +512,7 @@ impl Handler<Scanned> for Peers {
     type Result = ();
 
     fn handle(&mut self, Scanned(scanned): Scanned, context: &mut Self::Context) {
+        let scanned = scanned.and_then(|all| Scan::new(all).ok_or(InputsError::NoBuild));
         match scanned {
             _ if self.over => {}
             _ if self.job.is_some() => self.rescanned(scanned, context),
@@ -508,6 +543,7 @@ impl Handler<ProxyEvent> for Peers {
             }
             ProxyEventKind::Caveat(caveat) => self.notice(format!("{name}: {caveat}")),
             ProxyEventKind::Notice(text) => self.handle(Input::Notice { peer, text }, context),
+            ProxyEventKind::Connected => self.handle(Input::Connected(peer), context),
             ProxyEventKind::Worked => self.handle(Input::Worked(peer), context),
             ProxyEventKind::Waits { ahead } => self.handle(Input::Waits { peer, ahead }, context),
             ProxyEventKind::Joined { key, sent, after } => {
@@ -525,6 +561,34 @@ impl Handler<ProxyEvent> for Peers {
             ProxyEventKind::Over { key, end } => {
                 self.proxies.remove(&peer);
                 self.handle(Input::Over { peer, key, end }, context);
+            }
+        }
+    }
+}
+
+impl Handler<FromLobby> for Peers {
+    type Result = ();
+
+    fn handle(&mut self, FromLobby(news): FromLobby, context: &mut Self::Context) {
+        match news {
+            LobbyNews::Arrived { id, name } => {
+                let target = Target {
+                    name,
+                    reach: Reach::Worker(WorkerStart::Joins(id)),
+                    key: None,
+                };
+                if self.job.is_some() {
+                    self.handle(Input::Arrived(target), context);
+                } else {
+                    self.early_workers.push(target);
+                }
+            }
+            LobbyNews::Refused(host) => {
+                if !std::mem::replace(&mut self.has_refused, true) {
+                    self.notice(format!(
+                        "refused a worker at {host}: it has another secret, or another --join-id"
+                    ));
+                }
             }
         }
     }

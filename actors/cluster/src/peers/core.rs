@@ -11,6 +11,9 @@
 //! A peer that was given up is dialled again only if this machine's daemon reports that it can be used since then, or has
 //! moved. One that the scheduler dismissed is never dialled again. Peers stay in reserve until the work is worth them:
 //! each costs a transfer, a workspace and a job process.
+//!
+//! A worker that joins is added when it arrives. To dial it is to wait for it, so one that never comes back stays
+//! `Dialled`. A run that has nobody else gives up on all of these together, see [`Input::Tick`].
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -20,7 +23,8 @@ use flotilla_messages::port::work::IS_DRAINING;
 use flotilla_messages::{Fingerprint, PeerPart};
 use flotilla_scheduler::Candidates;
 
-use crate::proxy::{Excuse, ProxyEnd, Reach, Target};
+use crate::launch::WorkerStart;
+use crate::proxy::{Excuse, ProxyEnd, Reach, Target, unused_name};
 
 /// This many peers are used however little work there is: some may be off, busy or slow, and a late test needs another
 /// machine for its copy.
@@ -56,6 +60,10 @@ pub enum Input {
     Wanted(usize),
     /// The daemon reports that this peer can be used since now, or that it has another address since now.
     Usable(Target),
+    /// A worker has connected to the run, for the first time or again. Its name need not be unique.
+    Arrived(Target),
+    /// Time has passed. Due regularly in a run that [listens](PeersCore::listening).
+    Tick,
     /// No peer can be used, for this reason.
     Unusable(String),
     /// A proxy reports that its peer has joined the run.
@@ -67,6 +75,8 @@ pub enum Input {
         /// Time since the beginning of the dial.
         after: Duration,
     },
+    /// The link to a worker that joins is up. It may need minutes for its inputs.
+    Connected(usize),
     /// This peer has sent its first result since it joined.
     Worked(usize),
     /// A connected peer has news of itself, such as that it drains.
@@ -131,6 +141,13 @@ pub enum Effect {
         /// The key that lost trust.
         key: Fingerprint,
         /// The reason, as text for users.
+        reason: String,
+    },
+    /// Tell a worker that connects by itself that it will not be dialled again.
+    Release {
+        /// The worker.
+        start: WorkerStart,
+        /// The reason, as text for the worker's user.
         reason: String,
     },
     /// Report to the daemon that the peer with this key does not answer.
@@ -263,6 +280,17 @@ impl RunPeer {
         self.target.key.is_none() && matches!(self.target.reach, Reach::Port(_))
     }
 
+    /// Returns the effect that sends the peer away, if it is a worker that would come back by itself.
+    fn release(&self, reason: &str) -> Option<Effect> {
+        match &self.target.reach {
+            Reach::Worker(start) if start.connects() => Some(Effect::Release {
+                start: start.clone(),
+                reason: format!("the runner has no more use for this worker: {reason}"),
+            }),
+            _ => None,
+        }
+    }
+
     /// Whether the peer was given up, or is only dialled again because the user has named it.
     fn seems_off(&self) -> bool {
         self.state == PeerState::GivenUp || (self.state == PeerState::Pausing && self.is_named())
@@ -292,6 +320,10 @@ pub struct PeersCore {
     wait: Duration,
     /// When the last peer left, unless one has joined since.
     deserted: Option<Instant>,
+    /// Whether a worker may still join.
+    awaits_workers: bool,
+    /// Since when a run that listens, and has no slots of its own, has had no peer at all.
+    lonely: Option<Instant>,
     /// Connected peers that are busy or drain. The run waits for them, and so keeps dialling the others.
     answering: BTreeSet<usize>,
     /// Keys that have lost their trust, and have not been usable since.
@@ -315,6 +347,8 @@ impl PeersCore {
             alone,
             wait,
             deserted: None,
+            awaits_workers: false,
+            lonely: None,
             answering: BTreeSet::new(),
             distrusted: BTreeSet::new(),
             reasons: Vec::new(),
@@ -322,6 +356,15 @@ impl PeersCore {
             candidates: Candidates::default(),
             none_left: false,
             over: false,
+        }
+    }
+
+    /// Makes this the core of a run that listens for workers.
+    #[must_use]
+    pub fn listening(self) -> Self {
+        Self {
+            awaits_workers: true,
+            ..self
         }
     }
 
@@ -340,12 +383,15 @@ impl PeersCore {
             }
             Input::Wanted(peers) => self.wanted(peers, effects),
             // Without any peer left, the run ends.
-            Input::Usable(_) if self.none_left => {}
+            Input::Usable(_) | Input::Arrived(_) if self.none_left => {}
+            Input::Arrived(target) => self.arrived(target, effects),
+            Input::Tick => self.tick(now, effects),
             Input::Usable(target) => {
                 self.usable(target, effects);
                 self.check_peers_remaining(effects);
             }
             Input::Unusable(why) => {
+                self.awaits_workers = false;
                 if !self.alone {
                     effects.push(Effect::Notice(format!(
                         "all tests run on this machine: {why}"
@@ -355,6 +401,9 @@ impl PeersCore {
                 self.check_peers_remaining(effects);
             }
             Input::Joined { peer, sent, after } => self.joined(now, peer, sent, after, effects),
+            Input::Connected(peer) => {
+                self.answering.insert(peer);
+            }
             Input::Worked(peer) => {
                 if let Some(peer) = self.peers.get_mut(peer) {
                     peer.fruitless_joins = 0;
@@ -470,6 +519,39 @@ impl PeersCore {
         }
     }
 
+    fn arrived(&mut self, mut target: Target, effects: &mut Vec<Effect>) {
+        if self
+            .peers
+            .iter()
+            .any(|peer| peer.target.reach == target.reach)
+        {
+            return;
+        }
+        // The scheduler tells peers apart by their names.
+        target.name = unused_name(&target.name, self.peers.iter().map(|peer| &peer.target));
+        self.add(target);
+        self.awaits_workers = true;
+        self.lonely = None;
+        self.dial_reserve(0, effects);
+        self.check_peers_remaining(effects);
+    }
+
+    /// Stops waiting for workers if the run has had nobody for too long.
+    fn tick(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        if !self.awaits_workers || !self.need(now).is_urgent() {
+            self.lonely = None;
+            return;
+        }
+        if now.saturating_duration_since(*self.lonely.get_or_insert(now)) >= self.wait {
+            self.awaits_workers = false;
+            let seconds = self.wait.as_secs();
+            self.reasons.push(format!(
+                "no worker has joined in {seconds} s (--infra-wait)"
+            ));
+            self.check_peers_remaining(effects);
+        }
+    }
+
     fn wanted(&mut self, peers: usize, effects: &mut Vec<Effect>) {
         self.dial_reserve(peers, effects);
         self.check_peers_remaining(effects);
@@ -543,6 +625,7 @@ impl PeersCore {
         // Dials that failed while it was away do not make the next pause longer.
         peer.dials = peer.dials.min(peer.fruitless_joins);
         self.deserted = None;
+        self.awaits_workers |= peer.target.reach.joins();
         let name = &peer.target.name;
         let text = match sent {
             0 => format!("{name} joined{again} (nothing to send)"),
@@ -602,6 +685,7 @@ impl PeersCore {
             // The scheduler has told the user why. A run that stops dismisses all its peers, and waits for none.
             log::debug!("{} is dismissed", peer.target.name);
             peer.state = PeerState::Dismissed;
+            effects.extend(peer.release("it gets no more tests"));
             self.reasons
                 .push(format!("{} gets no more tests", peer.target.name));
             self.check_peers_remaining(effects);
@@ -704,6 +788,7 @@ impl PeersCore {
     ) {
         let peer = &mut self.peers[number];
         peer.state = PeerState::GivenUp;
+        effects.extend(peer.release(&reason));
         if peer.given_up_for.as_ref() == Some(&reason) {
             return;
         }
@@ -759,9 +844,13 @@ impl PeersCore {
 
     /// Returns the number of peers that run tests, or may yet.
     fn remaining(&self) -> usize {
-        let is_out =
-            |peer: &RunPeer| matches!(peer.state, PeerState::GivenUp | PeerState::Dismissed);
-        self.peers.iter().filter(|peer| !is_out(peer)).count()
+        let is_out = |peer: &RunPeer| match peer.state {
+            PeerState::GivenUp | PeerState::Dismissed => true,
+            PeerState::Here(_) => false,
+            _ => peer.target.reach.joins() && !self.awaits_workers,
+        };
+        let known = self.peers.iter().filter(|peer| !is_out(peer)).count();
+        known + usize::from(self.awaits_workers)
     }
 
     /// Tells the scheduler of a run without local slots how many peers may yet run tests, or that none will.
@@ -800,7 +889,8 @@ fn redial(peer: &RunPeer, end: &ProxyEnd, answered: bool, need: Need, now: Insta
     // A peer that never answered is most likely switched off. But if the run has nobody else, it relies on the daemon,
     // which has reported each peer with a key as usable. Otherwise one failed dial to each peer would end the run.
     let is_vouched_for = need.is_urgent() && peer.target.key.is_some();
-    if !end.again || !(peer.seems_alive(answered) || is_vouched_for || peer.is_named()) {
+    let may_come = is_vouched_for || peer.is_named() || peer.target.reach.joins();
+    if !end.again || !(peer.seems_alive(answered) || may_come) {
         return Redial::GiveUp;
     }
     // A run with local slots ends by itself, so it can dial for as long as it lasts. One without them ends only when

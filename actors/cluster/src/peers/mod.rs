@@ -13,7 +13,6 @@ use std::time::Duration;
 
 use actix::{Actor, Recipient};
 use flotilla_execution::executor::ExecutorId;
-use flotilla_messages::packet::Engine;
 use flotilla_messages::{ExecSettings, Fingerprint};
 use flotilla_net::link::Timing;
 use flotilla_net::trust::identity::Identity;
@@ -24,7 +23,7 @@ use self::actor::Peers;
 pub use self::core::{Effect, Input, PeersCore};
 use crate::daemon_client::DaemonSession;
 use crate::launch::LaunchOptions;
-use crate::proxy::{Gateway, Reach, Target};
+use crate::proxy::{Gateway, Platform, Reach, Target};
 
 /// The options for running tests on peers.
 #[derive(Clone, Debug)]
@@ -43,12 +42,12 @@ pub struct PeersOptions {
     pub trusted: Vec<Fingerprint>,
     /// Peers are brought in once the run has lasted this long without ending; `None`: once that is expected to pay off.
     pub after: Option<Duration>,
-    /// The files that the tests need.
-    pub inputs: Selection,
+    /// The platforms of the run's builds, each with the files that its tests need. There is at least one.
+    pub platforms: Vec<(Platform, Selection)>,
     /// The file that keeps the digests of inputs between runs.
     pub cache: PathBuf,
-    /// The engine's requirements of a machine.
-    pub engine: Engine,
+    /// The directory that keeps the bases of differences between runs; `None`: all files travel whole.
+    pub bases: Option<PathBuf>,
     /// Environment variables for the tests on peers.
     pub env: Vec<(String, String)>,
     /// How long a peer may make no progress, on top of the time that its work may take.
@@ -68,6 +67,10 @@ pub struct PeersOptions {
 impl PeerSource for PeersOptions {
     fn infra_retries(&self) -> u32 {
         self.infra_retries
+    }
+
+    fn has_several_platforms(&self) -> bool {
+        self.platforms.len() > 1
     }
 
     fn launches_workers(&self) -> bool {

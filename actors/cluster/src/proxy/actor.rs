@@ -12,9 +12,9 @@ use actix::{
     SpawnHandle, WrapFuture,
 };
 use flotilla_execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, Order};
-use flotilla_messages::inputs::{Digest, Pack};
+use flotilla_messages::inputs::Digest;
 use flotilla_messages::packet::{Engine, WorkPacket};
-use flotilla_messages::port::work::{LARGE_BLOB, MAX_FETCHED, WorkMessage};
+use flotilla_messages::port::work::{LARGE_BLOB, MAX_FETCHED, RUN_IS_OVER, WorkMessage};
 use flotilla_messages::ticket::Ticket;
 use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::{ChangedInputs, Fingerprint, Place};
@@ -25,7 +25,7 @@ use flotilla_net::trust::identity::Identity;
 use flotilla_runtime::{CoreActor, reactor_now, run_later};
 use flotilla_scheduler::Join;
 use flotilla_scheduler::changes::SentChanges;
-use flotilla_store::inputs::{SendError, Tree};
+use flotilla_store::inputs::{Bases, SendError, Tree};
 use tokio::sync::mpsc;
 
 use super::cases::{CaseMaker, MadeCase, MadeCases, Make, relocate, relocate_programs};
@@ -33,7 +33,8 @@ use super::core::{Effect, Input, PeerLimits, ProxyCore, ProxyEnd};
 use super::dial::PortDialler;
 use super::exchange::{Exchange, Grant, Grants, Holder};
 use super::gateway::{Gateway, GatewayEvent, GatewayJob};
-use super::packing::Packing;
+use super::packing::{Packing, Parcel};
+use super::platform::Platform;
 use super::stall::TICK;
 use super::target::{Reach, Target};
 use super::transfer::{self, Transfer};
@@ -54,7 +55,7 @@ const LISTEN_EVERY: Duration = Duration::from_millis(100);
 pub struct JobTerms {
     /// The identity of this client, and the settings of its links.
     pub dialler: PortDialler,
-    /// The work packet. Root, recipient, exporter and time are filled in for each peer.
+    /// The work packet. Inputs, engine, recipient, exporter and time are filled in for each peer.
     pub packet: WorkPacket,
     /// What the run accepts from each peer.
     pub limits: PeerLimits,
@@ -72,10 +73,14 @@ pub struct JobTerms {
     pub owner: Recipient<ProxyEvent>,
 }
 
-/// One scan of the inputs, and what the proxies share that send it.
+/// The inputs for the machines of one platform, and what the proxies share that send them.
 pub struct JobInputs {
+    /// What these machines get, and what not.
+    pub platform: Platform,
     /// The tree of inputs.
     pub tree: Arc<Tree>,
+    /// The earlier versions of its large files.
+    bases: Arc<Bases>,
     /// The files in which the tree differs from what the run began with.
     changed: SentChanges,
     /// Where each peer gets large blobs from.
@@ -87,9 +92,11 @@ pub struct JobInputs {
 }
 
 impl JobInputs {
-    pub fn new(tree: Tree, changed: SentChanges) -> Self {
+    pub fn new(platform: Platform, tree: Tree, bases: Bases, changed: SentChanges) -> Self {
         Self {
+            platform,
             tree: Arc::new(tree),
+            bases: Arc::new(bases),
             changed,
             exchange: RefCell::default(),
             askers: RefCell::default(),
@@ -110,6 +117,33 @@ impl JobInputs {
                 asker.do_send(Granted(grant));
             }
         }
+    }
+}
+
+/// One scan of the inputs of all platforms.
+pub struct Scan {
+    /// The inputs for a machine that no others fit. It refuses them if these do not fit either, and says why.
+    pub first: Rc<JobInputs>,
+    /// The inputs for further platforms.
+    pub others: Vec<Rc<JobInputs>>,
+}
+
+impl Scan {
+    /// Creates the scan of these platforms; `None` if there are none.
+    pub fn new(all: Vec<JobInputs>) -> Option<Self> {
+        let mut all = all.into_iter().map(Rc::new);
+        Some(Self {
+            first: all.next()?,
+            others: all.collect(),
+        })
+    }
+
+    /// Returns the inputs with the most builds that a machine of this architecture can run.
+    fn for_arch(&self, arch: &str) -> &Rc<JobInputs> {
+        let all = self.others.iter().chain([&self.first]);
+        all.filter(|inputs| inputs.platform.fits(arch))
+            .min_by_key(|inputs| inputs.platform.lacks.len())
+            .unwrap_or(&self.first)
     }
 }
 
@@ -143,6 +177,8 @@ pub enum ProxyEventKind {
     },
     /// News for the user, which read well after the peer's name.
     Notice(String),
+    /// The link to a worker that joins is up.
+    Connected,
     /// The peer has sent its first result since it joined.
     Worked,
     /// The peer works for this many other clients first.
@@ -179,6 +215,8 @@ pub struct PeerProxy {
     executor: ExecutorId,
     target: Target,
     job: Rc<JobTerms>,
+    scan: Rc<Scan>,
+    /// The inputs for the peer's platform, once that is known.
     inputs: Rc<JobInputs>,
     core: ProxyCore,
     link: Option<Addr<Link<WorkMessage>>>,
@@ -204,16 +242,24 @@ impl PeerProxy {
         executor: ExecutorId,
         target: Target,
         job: Rc<JobTerms>,
-        inputs: Rc<JobInputs>,
+        scan: Rc<Scan>,
     ) -> Self {
-        let blobs = inputs.tree.files.len() + inputs.tree.directories.len();
+        let trees = scan
+            .others
+            .iter()
+            .chain([&scan.first])
+            .map(|inputs| &inputs.tree);
+        let blobs = trees
+            .map(|tree| tree.files.len() + tree.directories.len())
+            .sum();
         let port = target.reach.address().map_or(0, |address| address.port());
         let core = ProxyCore::new(blobs, job.packet.exec.keep_passing_output, port, job.limits);
         Self {
             executor,
             target,
             job,
-            inputs,
+            inputs: Rc::clone(&scan.first),
+            scan,
             core,
             link: None,
             orders: None,
@@ -270,6 +316,8 @@ impl PeerProxy {
             exporter,
             issued,
             root: self.inputs.tree.root,
+            engine: self.inputs.platform.engine.clone(),
+            bases: self.inputs.bases.all(),
             ..self.job.packet.clone()
         };
         if let Engine::Native(native) = &packet.engine {
@@ -333,6 +381,7 @@ impl PeerProxy {
             place: Place::Peer(self.target.name.clone()),
             credit,
             slots: Some(self.slots),
+            lacks: self.inputs.platform.lacks.clone(),
             max_heavy: self.job.packet.exec.max_heavy.into(),
             orders: context.address().recipient(),
         });
@@ -346,11 +395,7 @@ impl PeerProxy {
     /// Ends the link, and all that was begun for the peer.
     fn close(&mut self, end: ProxyEnd, context: &mut Context<Self>) {
         if let Some(link) = &self.link {
-            let reason = end
-                .reason
-                .as_deref()
-                .unwrap_or("the run is over")
-                .to_owned();
+            let reason = end.reason.as_deref().unwrap_or(RUN_IS_OVER).to_owned();
             link.do_send(Close { reason });
         }
         self.orders = None;
@@ -413,6 +458,7 @@ impl CoreActor for PeerProxy {
                     self.send_own(batch, context);
                 }
             }
+            Effect::Bases(bases) => self.packing.bases = bases,
             Effect::Make(leases) => {
                 let sent = self.inputs.changed.clone();
                 self.job.cases.do_send(Make {
@@ -424,7 +470,7 @@ impl CoreActor for PeerProxy {
             Effect::Send(mut message) => {
                 // The case that is kept and reported has the paths of this machine; only the sent copy is relocated.
                 if let (WorkMessage::Assign(leases), Engine::Native(native)) =
-                    (&mut message, &self.job.packet.engine)
+                    (&mut message, &self.inputs.platform.engine)
                 {
                     for lease in leases {
                         relocate(&mut lease.case, &native.elsewhere);
@@ -470,7 +516,11 @@ impl Handler<LinkNews<WorkMessage>> for PeerProxy {
                 self.peer =
                     matches!(self.target.reach, Reach::Port(_)).then_some((up.peer, up.exporter));
                 self.name_node(&up.hello.name);
+                if self.target.reach.joins() {
+                    self.report(ProxyEventKind::Connected);
+                }
                 self.slots = up.hello.jobs as usize;
+                self.inputs = Rc::clone(self.scan.for_arch(&up.hello.arch));
                 if let Some(caveat) = up
                     .hello
                     .confinement
@@ -697,10 +747,10 @@ impl Handler<FromGateway> for PeerProxy {
     }
 }
 
-/// A pack that is ready to be sent.
+/// A parcel that is ready to be sent.
 #[derive(Message)]
 #[rtype(result = "()")]
-struct Packed(Pack);
+struct Packed(Parcel);
 
 /// Why blobs were not all sent.
 #[derive(Debug, thiserror::Error)]
@@ -722,24 +772,27 @@ impl PeerProxy {
         // of the link, and can choose the effort for each pack by how busy the link is.
         let (packed, mut packs) = mpsc::channel(1);
         let tree = Arc::clone(&self.inputs.tree);
+        let bases = Arc::clone(&self.inputs.bases);
         let packing = self.packing.clone();
         // The thread ends, at the latest, when the receiver of the packs is dropped.
         tokio::task::spawn_blocking(move || {
-            if let Err(error) =
-                packing.pack(&tree, asked, |pack| packed.blocking_send(Ok(pack)).is_ok())
-            {
+            if let Err(error) = packing.pack(&tree, &bases, asked, |pack| {
+                packed.blocking_send(Ok(pack)).is_ok()
+            }) {
                 let _ = packed.blocking_send(Err(error));
             }
         });
         let proxy = context.address();
         let packing = self.packing.clone();
         let sending = async move {
-            while let Some(pack) = packs.recv().await {
-                let pack = pack?;
+            while let Some(parcel) = packs.recv().await {
+                let parcel = parcel?;
                 let queued = link.send(WaitForCapacity(MAX_QUEUED_BYTES)).await?;
-                packing.found_queue(&pack, queued);
+                if let Parcel::Pack(pack) = &parcel {
+                    packing.found_queue(pack, queued);
+                }
                 // The answer comes once the pack was handed to the link, so that packs do not pile up in the mailbox.
-                proxy.send(Packed(pack)).await?;
+                proxy.send(Packed(parcel)).await?;
             }
             Ok(())
         };
@@ -762,17 +815,27 @@ impl PeerProxy {
 impl Handler<Packed> for PeerProxy {
     type Result = ();
 
-    fn handle(&mut self, Packed(pack): Packed, context: &mut Self::Context) {
-        if !self.core.is_over() {
-            let packed = pack.data.len() as u64;
-            let unpacked = u64::from(pack.unpacked);
-            self.transfer(transfer::Input::PackSent { packed, unpacked }, context);
-            if self.peer.is_some() {
-                self.inputs.packed.update(|before| before + packed);
-            }
-            self.send(WorkMessage::Pack(pack));
-            self.input(Input::Took(unpacked), context);
+    fn handle(&mut self, Packed(parcel): Packed, context: &mut Self::Context) {
+        if self.core.is_over() {
+            return;
         }
+        let (packed, unpacked, message) = match parcel {
+            Parcel::Pack(pack) => (
+                pack.data.len(),
+                pack.unpacked.into(),
+                WorkMessage::Pack(pack),
+            ),
+            Parcel::Difference(piece, size) => {
+                (piece.bytes.len(), size, WorkMessage::Difference(piece))
+            }
+        };
+        let packed = packed as u64;
+        self.transfer(transfer::Input::PackSent { packed, unpacked }, context);
+        if self.peer.is_some() {
+            self.inputs.packed.update(|before| before + packed);
+        }
+        self.send(message);
+        self.input(Input::Took(unpacked), context);
     }
 }
 

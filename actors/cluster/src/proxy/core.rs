@@ -111,6 +111,8 @@ pub enum Effect {
     SendBlobs(Vec<Digest>),
     /// Answer [`WorkMessage::WantAll`].
     SendAll,
+    /// The peer has these bases for differences.
+    Bases(Vec<Digest>),
     /// Make the cases of these leases.
     Make(Vec<Lease>),
     /// Send this to the peer.
@@ -358,6 +360,9 @@ impl ProxyCore {
             (WorkMessage::WantAll, ProxyState::Preparing) if !self.has_asked => {
                 self.has_asked = true;
                 effects.push(Effect::SendAll);
+            }
+            (WorkMessage::Bases(bases), ProxyState::Preparing) if !self.has_asked => {
+                effects.push(Effect::Bases(bases));
             }
             (WorkMessage::Want(digests), ProxyState::Preparing) => {
                 self.has_asked = true;
@@ -714,6 +719,8 @@ fn kind(message: &WorkMessage) -> &'static str {
         WorkMessage::Packet(_) => "Packet",
         WorkMessage::Want(_) | WorkMessage::WantAll => "Want",
         WorkMessage::Pack(_) => "Pack",
+        WorkMessage::Bases(_) => "Bases",
+        WorkMessage::Difference(_) => "Difference",
         WorkMessage::Ready { .. } => "Ready",
         WorkMessage::Assign(_) => "Assign",
         WorkMessage::Withdraw(_) => "Withdraw",

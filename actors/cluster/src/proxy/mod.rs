@@ -38,15 +38,19 @@ mod dial;
 mod exchange;
 mod gateway;
 mod packing;
+mod platform;
 mod stall;
 mod target;
 mod transfer;
 
 pub use actor::PeerProxy;
-pub(crate) use actor::{Distrust, JobInputs, JobTerms, ProxyEvent, ProxyEventKind, StopProxy};
+pub(crate) use actor::{
+    Distrust, JobInputs, JobTerms, ProxyEvent, ProxyEventKind, Scan, StopProxy,
+};
 pub(crate) use cases::CaseMaker;
 pub use core::{Effect, Excuse, Input, Made, PeerLimits, ProxyCore, ProxyEnd};
 pub(crate) use dial::PortDialler;
 pub use dial::{CheckError, check_port};
 pub use gateway::{Gateway, GatewayError, GatewayEvent, GatewayJob};
-pub use target::{PeerNames, Reach, Target, shown_address};
+pub use platform::Platform;
+pub use target::{PeerNames, Reach, Target, shown_address, unused_name};

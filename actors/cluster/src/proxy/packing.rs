@@ -1,11 +1,12 @@
-//! Makes the packs for one peer, compressed as hard as its link leaves time for.
+//! Makes the packs for one peer, compressed as hard as its link leaves time for, and the differences.
 
-use std::sync::Arc;
+use std::collections::BTreeSet;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, PoisonError};
 
-use flotilla_messages::inputs::{Digest, Effort, MAX_PACK_SIZE, Pack};
-use flotilla_store::inputs::{Packs, SendError, Tree};
+use flotilla_messages::inputs::{DifferencePiece, Digest, Effort, MAX_PACK_SIZE, Pack};
+use flotilla_store::inputs::{Bases, Packs, SendError, Tree};
 
 /// With this many bytes in its queue, a link is slower than compression: the kernel has as much as it takes.
 const BUSY_QUEUE: usize = 32 << 10;
@@ -27,12 +28,26 @@ const FIRST_STEP: usize = 5;
 pub(super) struct Packing {
     /// An index of [`STEPS`].
     step: Arc<AtomicUsize>,
+    /// The bases that the peer has.
+    pub(super) bases: Vec<Digest>,
+    /// The blobs that were sent as differences. If the peer requests one again, it gets it whole.
+    patched: Arc<Mutex<BTreeSet<Digest>>>,
+}
+
+/// A message with the content of blobs.
+#[derive(Debug)]
+pub(super) enum Parcel {
+    Pack(Pack),
+    /// A piece of a difference, which stands for this many bytes of its blob.
+    Difference(DifferencePiece, u64),
 }
 
 impl Default for Packing {
     fn default() -> Self {
         Self {
             step: Arc::new(FIRST_STEP.into()),
+            bases: Vec::new(),
+            patched: Arc::default(),
         }
     }
 }
@@ -60,20 +75,57 @@ impl Packing {
     pub(super) fn pack(
         &self,
         tree: &Tree,
+        bases: &Bases,
         asked: Vec<Digest>,
-        mut take: impl FnMut(Pack) -> bool,
+        mut take: impl FnMut(Parcel) -> bool,
     ) -> Result<(), SendError> {
-        let mut packs = Packs::new(tree, asked)?;
+        let mut whole = Vec::new();
+        for blob in asked {
+            match bases.prepare(&blob, &self.bases) {
+                Some((base, difference)) if self.is_first_difference(blob) => {
+                    if !pieces(blob, tree.size(&blob), base, &difference).all(&mut take) {
+                        return Ok(());
+                    }
+                }
+                _ => whole.push(blob),
+            }
+        }
+        let mut packs = Packs::new(tree, whole)?;
         loop {
             packs.set_effort(self.effort());
             let Some(pack) = packs.next() else {
                 return Ok(());
             };
-            if !take(pack?) {
+            if !take(Parcel::Pack(pack?)) {
                 return Ok(());
             }
         }
     }
+
+    fn is_first_difference(&self, blob: Digest) -> bool {
+        let mut patched = self.patched.lock().unwrap_or_else(PoisonError::into_inner);
+        patched.insert(blob)
+    }
+}
+
+/// Cuts the difference of a blob of this size into messages.
+fn pieces(
+    blob: Digest,
+    size: u64,
+    base: Digest,
+    difference: &[u8],
+) -> impl Iterator<Item = Parcel> {
+    let chunks = difference.chunks(MAX_PACK_SIZE);
+    let count = chunks.len();
+    chunks.enumerate().map(move |(number, bytes)| {
+        let piece = DifferencePiece {
+            blob,
+            base,
+            bytes: bytes.to_vec(),
+            is_last: number + 1 == count,
+        };
+        Parcel::Difference(piece, size / count as u64)
+    })
 }
 
 #[cfg(test)]
@@ -93,11 +145,17 @@ mod tests {
         let tree = scan(&selection, &mut StatCache::load(dir.path().join("cache"))).unwrap();
         let mut first = None;
         packing
-            .pack(&tree, tree.files.keys().copied().collect(), |pack| {
-                first.replace(pack).is_none()
-            })
+            .pack(
+                &tree,
+                &Bases::default(),
+                tree.files.keys().copied().collect(),
+                |pack| first.replace(pack).is_none(),
+            )
             .unwrap();
-        first.unwrap()
+        match first {
+            Some(Parcel::Pack(pack)) => pack,
+            other => panic!("{other:?}"),
+        }
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Which peer a proxy dials, and what a run calls it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use flotilla_messages::Fingerprint;
@@ -42,10 +42,19 @@ impl Reach {
         }
     }
 
-    /// Whether it is awaited from the start, however little work there is: a pilot costs its allocation anyway, and may
-    /// take hours to come.
+    /// Whether it is awaited from the start, however little work there is: a worker that connects costs its machine
+    /// anyway, and may take hours to come.
     pub fn is_awaited(&self) -> bool {
-        matches!(self, Self::Worker(WorkerStart::Pilot(_)) | Self::Gateway)
+        match self {
+            Self::Worker(start) => start.connects(),
+            Self::Gateway => true,
+            Self::Port(_) => false,
+        }
+    }
+
+    /// Whether it is a worker that has come through `--listen`.
+    pub fn joins(&self) -> bool {
+        matches!(self, Self::Worker(WorkerStart::Joins(_)))
     }
 }
 
@@ -109,6 +118,18 @@ impl<'a> PeerNames<'a> {
             Some(name) => name.to_owned(),
         }
     }
+}
+
+/// Returns this name, with a number if one of the `others` has it.
+pub fn unused_name<'a>(name: &str, others: impl Iterator<Item = &'a Target>) -> String {
+    let taken: BTreeSet<&str> = others.map(|other| other.name.as_str()).collect();
+    let mut unused = name.to_owned();
+    let mut number = 1;
+    while taken.contains(unused.as_str()) {
+        number += 1;
+        unused = format!("{name} ({number})");
+    }
+    unused
 }
 
 /// Returns the address of a Work port as users know it: without the port if that is the default.

@@ -206,7 +206,6 @@ impl PairingCore {
                     link,
                     key,
                     fingerprint,
-                    address,
                     machine,
                     nonce,
                     commitment: None,
@@ -295,8 +294,8 @@ pub enum Effect {
     },
     /// Trust this public key; answered by [`Input::Approved`].
     Approve([u8; 32]),
-    /// Discovery must announce this machine to that host, which may hear nothing else from here.
-    Introduce(SocketAddr),
+    /// The Status port of this key is at this address, which discovery may never learn.
+    Located(Fingerprint, SocketAddr),
 }
 
 /// Maximum number of attempts that fail after the nonces were revealed; then pairing ends. Each is one guess at the code
@@ -335,7 +334,6 @@ struct PairingAttempt {
     link: LinkId,
     key: [u8; 32],
     fingerprint: Fingerprint,
-    address: SocketAddr,
     machine: PairedMachine,
     nonce: Nonce,
     commitment: Option<Commitment>,
@@ -648,8 +646,8 @@ impl PairingSession {
             link: attempt.link,
             reason: "paired",
         });
-        if matches!(self.with, Some(PairWith::Address(_))) {
-            effects.push(Effect::Introduce(attempt.address));
+        if let Some(PairWith::Address(address)) = self.with {
+            effects.push(Effect::Located(attempt.fingerprint, address));
         }
         self.approving = Some(attempt.machine);
     }

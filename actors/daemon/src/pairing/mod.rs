@@ -19,7 +19,6 @@ use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{PEERS_A_PAGE, PairWith, PairingEvent};
 use flotilla_messages::port::status::StatusMessage;
 use flotilla_messages::untrusted::{NAME, untrusted_text};
-use flotilla_net::discovery::{AddStaticPeer, Discovery};
 use flotilla_net::link::{
     AllowMessages, Close, Link, LinkEvent, LinkId, LinkNews, SHUTTING_DOWN, SendMessage,
 };
@@ -66,8 +65,6 @@ pub struct PairingDependencies {
     pub trust: Addr<TrustStore>,
     /// The actor that knows all peers.
     pub registry: Addr<PeerRegistry>,
-    /// Discovery, with the UDP port that all peers share; `None` if it is off.
-    pub discovery: Option<(Addr<Discovery>, u16)>,
 }
 
 /// A client wants to pair this machine.
@@ -221,11 +218,9 @@ impl CoreActor for Pairing {
                     this.input(Input::Approved { refusal }, context);
                 }));
             }
-            Effect::Introduce(mut address) => {
-                if let Some((discovery, port)) = &self.dependencies.discovery {
-                    address.set_port(*port);
-                    discovery.do_send(AddStaticPeer(address));
-                }
+            Effect::Located(key, address) => {
+                let located = registry::Input::Located(key, address);
+                self.dependencies.registry.do_send(located);
             }
         }
     }

@@ -145,7 +145,7 @@ impl Network {
                     self.wire
                         .push_back((host, Input::Approved { refusal: None }));
                 }
-                Effect::Allow(_) | Effect::Introduce(_) => {}
+                Effect::Allow(_) | Effect::Located(..) => {}
             }
         }
     }

@@ -2,26 +2,43 @@
 //!
 //! No clock, thread or actor: each input comes with the time. Trust is asked by the actor, which passes the answer on.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
 
 use actix::Message;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{LinkFailure, LinkView};
+use flotilla_messages::port::status::HintMessage;
 use flotilla_messages::wire::Versions;
 use flotilla_net::discovery::OwnState;
 use flotilla_net::membership::{LinkFeedback, Peer, Why};
+use flotilla_net::trust::identity::AddressBook;
 use flotilla_net::trust::{Decision, Hearsay};
 
 use super::neighbours::Neighbours;
+use super::own_hint::OwnHint;
+use super::search::Search;
 use super::table::{PeerRecord, RegistryTable};
 use super::twins::Twins;
 use crate::status::{FULL_MESH, LinkReport};
 
-/// What the registry receives. Other actors send `Service`, `Performance` and `Pairing` to its actor.
+mod finding;
+
+/// What the registry receives. Other actors send `Restore`, `Located`, `Service`, `Performance` and `Pairing` to its actor.
 #[derive(Debug, Message)]
 #[rtype(result = "()")]
 pub enum Input {
+    /// What the daemon starts with.
+    Restore {
+        /// The keys that are trusted.
+        trusted: Vec<Fingerprint>,
+        /// The names and addresses that were kept.
+        book: AddressBook,
+    },
+    /// A person has said that a peer's Status port is at this address, or has named a host that is there now.
+    Located(Fingerprint, SocketAddr),
+    /// The addresses of this machine's interfaces.
+    Interfaces(Vec<IpAddr>),
     /// Discovery wants a link to this peer.
     Dial {
         /// The peer, as it announced itself.
@@ -120,6 +137,10 @@ pub enum Effect {
     Bound(bool),
     /// Ask trust which of these peers are [unconfirmed](flotilla_net::trust::TrustCore::unconfirmed).
     Confirm(Vec<Hearsay>),
+    /// Send this to a neighbour.
+    Tell(Fingerprint, HintMessage),
+    /// If a person has named the host of this key, look it up again. Answered by [`Input::Located`], or not at all.
+    LookUp(Fingerprint),
     /// Log this warning.
     Warn(String),
     /// Tell discovery what this machine announces from now on.
@@ -141,19 +162,26 @@ pub struct RegistryCore {
     /// Whether too many keys are trusted to link to all.
     bounded: bool,
     neighbours: Neighbours,
+    search: Search,
+    own_hint: OwnHint,
+    /// Whether an entry differs from the address book that was handed out last.
+    book_has_changed: bool,
     versions: Versions,
     state: OwnState,
 }
 
 impl RegistryCore {
-    /// A registry without peers, for a daemon that speaks these versions and announces this state. Each
+    /// A registry without peers, for a daemon that speaks these versions and announces this state and this hint. Each
     /// daemon needs its own `seed` for the choice of neighbours.
-    pub fn new(versions: Versions, state: OwnState, seed: u64) -> Self {
+    pub fn new(versions: Versions, state: OwnState, own_hint: OwnHint, seed: u64) -> Self {
         Self {
             table: RegistryTable::default(),
             twins: Twins::default(),
             bounded: false,
             neighbours: Neighbours::new(seed),
+            search: Search::new(seed),
+            own_hint,
+            book_has_changed: false,
             versions,
             state,
         }
@@ -182,25 +210,22 @@ impl RegistryCore {
     /// Handles one input and appends the resulting effects to `effects`, in the order in which to perform them.
     pub fn handle(&mut self, now: Instant, input: Input, effects: &mut Vec<Effect>) {
         match input {
+            Input::Restore { trusted, book } => self.restore(now, trusted, book),
+            Input::Located(key, address) => self.locate(now, key, address),
+            Input::Interfaces(hosts) => self.own_hint.set_interfaces(hosts),
             Input::Dial { peer, trusted } => self.dial(now, peer, trusted, effects),
             Input::Updated { peer, trusted } => self.seen(now, peer, trusted, effects),
             Input::Gone { key, why } => {
                 self.release(now, key);
                 self.table.change(now, key, |seen| seen.gone = Some(why));
+                self.search.begin(now, key);
             }
-            Input::Census(peers) => self.table.replace_present(now, peers),
-            Input::Decision(Decision::Trusted(key)) => {
-                effects.push(Effect::Feedback(LinkFeedback::Wanted(key)));
+            Input::Census(peers) => {
+                for key in self.table.replace_present(now, peers) {
+                    self.search.begin(now, key);
+                }
             }
-            // The handlers of the ports close its links.
-            Input::Decision(Decision::Distrusted(key)) => {
-                self.release(now, key);
-                self.twins.distrusted(key);
-            }
-            Input::Decision(Decision::Issued(serial)) => {
-                self.state.serial = serial;
-                effects.push(Effect::Announce(self.state));
-            }
+            Input::Decision(decision) => self.decided(now, decision, effects),
             Input::OwnKey { key, boot, address } => {
                 if self.twins.should_check(now, boot) {
                     effects.push(Effect::Dial {
@@ -252,6 +277,7 @@ impl RegistryCore {
                         .hearsay(now, &self.table)
                         .map(Effect::Confirm),
                 );
+                self.find(now, effects);
                 self.dial_neighbours(now, effects);
             }
             Input::Needed(key) => {
@@ -259,6 +285,25 @@ impl RegistryCore {
                 self.dial_neighbours(now, effects);
             }
             Input::Unconfirmed(keys) => self.neighbours.set_unconfirmed(now, keys),
+        }
+    }
+
+    fn decided(&mut self, now: Instant, decision: Decision, effects: &mut Vec<Effect>) {
+        match decision {
+            Decision::Trusted(key) => {
+                self.search.trust(now, key);
+                effects.push(Effect::Feedback(LinkFeedback::Wanted(key)));
+            }
+            // The handlers of the ports close its links.
+            Decision::Distrusted(key) => {
+                self.release(now, key);
+                self.twins.distrusted(key);
+                self.stop_finding(now, key);
+            }
+            Decision::Issued(serial) => {
+                self.state.serial = serial;
+                effects.push(Effect::Announce(self.state));
+            }
         }
     }
 
@@ -275,6 +320,7 @@ impl RegistryCore {
             .filter(|(_, seen)| seen.link.is_some() && !seen.is_linked());
         for key in unlinked.map(|(key, _)| *key).collect::<Vec<_>>() {
             self.release(now, key);
+            self.search.begin(now, key);
             effects.push(Effect::Feedback(LinkFeedback::Wanted(key)));
         }
     }
@@ -288,11 +334,8 @@ impl RegistryCore {
     }
 
     fn dial_neighbours(&mut self, now: Instant, effects: &mut Vec<Effect>) {
-        for peer in self.neighbours.choose(now, &self.table) {
-            effects.push(Effect::Dial {
-                key: peer.fingerprint,
-                addresses: peer.status_addresses().collect(),
-            });
+        for (key, addresses) in self.neighbours.choose(now, &self.table) {
+            effects.push(Effect::Dial { key, addresses });
         }
     }
 
@@ -300,7 +343,6 @@ impl RegistryCore {
         let key = peer.fingerprint;
         let (oldest, newest) = peer.presence.protocol;
         let speaks = self.versions.meet(Versions { oldest, newest }).is_some();
-        let addresses: Vec<_> = peer.status_addresses().collect();
         self.seen(now, peer, trusted, effects);
         let can_wait = |seen: &&PeerRecord| seen.is_spare() || (self.bounded && !seen.is_linked());
         if trusted
@@ -316,7 +358,11 @@ impl RegistryCore {
             return;
         }
         self.release(now, key);
-        if trusted && speaks {
+        if trusted
+            && speaks
+            && let Some(seen) = self.table.get(&key)
+        {
+            let addresses = seen.status_addresses();
             effects.push(Effect::Dial { key, addresses });
         } else {
             log::debug!("not dialling {key}: trusted: {trusted}, common protocol: {speaks}");
@@ -348,6 +394,9 @@ impl RegistryCore {
                 .is_some_and(|seen| !seen.is_linked() && new_serial(seen));
         if again {
             effects.push(Effect::Feedback(LinkFeedback::Wanted(issuer)));
+        }
+        if trusted && let Some(name) = peer.presence.label.name.shown() {
+            self.change_entry(now, issuer, |entry| entry.name = Some(name));
         }
         self.table.change(now, issuer, |seen| {
             seen.gone = None;
@@ -396,9 +445,14 @@ impl RegistryCore {
                 self.table
                     .change(now, key, |seen| seen.hello = Some((address, hello)));
                 effects.push(Effect::Feedback(LinkFeedback::Linked(key)));
+                self.greet(key, address, effects);
             }
             LinkReport::Failed { key, hopeless } => {
                 self.neighbours.failed(now, key);
+                self.search.failed(now, key);
+                if self.search.trusts(key) {
+                    effects.push(Effect::LookUp(key));
+                }
                 // If the dial began below the threshold, discovery must offer the peer again soon.
                 let hopeless = hopeless && !self.bounded;
                 effects.push(Effect::Feedback(LinkFeedback::DialFailed {
@@ -408,17 +462,19 @@ impl RegistryCore {
             }
             LinkReport::Lost(key) => {
                 self.neighbours.lost(key);
+                self.search.begin(now, key);
                 self.table.change(now, key, |seen| {
                     seen.load = None;
                     seen.checked = None;
                 });
                 effects.push(Effect::Feedback(LinkFeedback::LinkLost(key)));
             }
-            // A spare peer stays usable while it is dialled.
+            // A spare peer stays usable while it is dialled, and the reason for a failure stays in sight: behind a
+            // firewall, the next dial is in progress most of the time.
             LinkReport::Shown {
                 key,
                 view: LinkView::Dialling,
-            } if self.table.get(&key).is_some_and(PeerRecord::is_spare) => {}
+            } if self.table.get(&key).is_some_and(PeerRecord::outlasts_dials) => {}
             LinkReport::Shown { key, view } => {
                 self.table.change(now, key, |seen| {
                     seen.has_refused = match view {
@@ -433,6 +489,7 @@ impl RegistryCore {
                 });
                 self.check(now, key, effects);
             }
+            LinkReport::Hint { key, message } => self.hint_message(now, key, message, effects),
             LinkReport::Twin(twin) => effects.extend(self.twins.note(now, twin).map(Effect::Warn)),
             LinkReport::Load { key, load } => {
                 self.table.change(now, key, |seen| seen.load = Some(load));
@@ -443,7 +500,9 @@ impl RegistryCore {
 
 #[cfg(test)]
 mod tests {
+    use ed25519_dalek::SigningKey;
     use flotilla_messages::Presence;
+    use flotilla_messages::hint::Hint;
     use flotilla_messages::port::status::Load;
     use flotilla_messages::wire::{Hello, SUPPORTED_VERSIONS};
     use flotilla_net::membership::Contact;
@@ -462,6 +521,7 @@ mod tests {
                 slots: 1,
                 ..OwnState::default()
             },
+            OwnHint::new(SigningKey::from_bytes(&[9; 32]), Hint::default()),
             0,
         )
     }

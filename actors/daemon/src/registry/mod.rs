@@ -2,10 +2,11 @@
 //!
 //! [`PeerRegistry`] combines what discovery hears with what the trust store decides, so that trusted
 //! peers are dialled. The decisions are those of [`RegistryCore`], which keeps a [`PeerRecord`] for each
-//! peer and, in a large mesh, chooses the neighbours. [`view()`] words a record for users, with the reason
+//! peer and, in a large mesh, chooses the neighbours. Peers that discovery does not hear are found by the
+//! address book and by hints. [`view()`] words a record for users, with the reason
 //! if the peer cannot be used.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use actix::fut::wrap_future;
@@ -15,20 +16,26 @@ use actix::{
 };
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{HeardView, PeerView};
+use flotilla_messages::port::status::STATUS_PORT;
 use flotilla_net::discovery::{Census, Discovery, GetCensus, Notice};
+use flotilla_net::host;
 use flotilla_net::membership::Peer;
+use flotilla_net::trust::identity::{AddressBook, Home};
 use flotilla_net::trust::{
     Decision, GetStandings, GetUnconfirmed, Standings, TrustInput, TrustStore, TrustedKeys,
 };
 use flotilla_runtime::{DeathWatch, reactor_now};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
+use tokio::task::{JoinHandle, spawn_blocking};
 
 use crate::lifecycle::DaemonEvent;
 use crate::status::{self, LinkReport};
 
 mod core;
 mod neighbours;
+mod own_hint;
+mod search;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -37,10 +44,11 @@ mod view;
 
 pub use core::{Effect, Input, RegistryCore};
 pub use neighbours::TICK;
+pub use own_hint::OwnHint;
 pub use table::{PeerRecord, RegistryTable};
 pub use view::{Viewpoint, view};
 
-/// The time between two checks of Work ports that did not answer.
+/// The time between two checks of Work ports that did not answer, and of this machine's own addresses.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// How long a Work port may take to answer.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
@@ -53,6 +61,8 @@ pub struct PeerRegistry {
     dependencies: RegistryDependencies,
     /// The requests for the addresses of spare peers that are being dialled.
     awaited: Vec<(Fingerprint, oneshot::Sender<Option<SocketAddr>>)>,
+    /// The latest write of the address book.
+    writing: Option<JoinHandle<()>>,
     watch: DeathWatch<DaemonEvent>,
 }
 
@@ -60,6 +70,10 @@ pub struct PeerRegistry {
 pub struct RegistryDependencies {
     /// The fingerprint of this machine's key.
     pub own: Fingerprint,
+    /// The directory with the address book.
+    pub home: Home,
+    /// The address that the Status port is bound to.
+    pub status: SocketAddr,
     /// The keys that are trusted now.
     pub trusted: TrustedKeys,
     /// The actor that keeps trust.
@@ -107,6 +121,11 @@ pub struct GetPairingPeers {
     pub only: Option<Fingerprint>,
 }
 
+/// The daemon stops. Answered once the address book is on disk.
+#[derive(Clone, Copy, Debug, Message)]
+#[rtype(result = "()")]
+pub struct WriteBook;
+
 /// A report from a runner that this peer did not respond as it should.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
@@ -123,8 +142,37 @@ impl PeerRegistry {
             core,
             dependencies,
             awaited: Vec::new(),
+            writing: None,
             watch,
         }
+    }
+
+    /// Writes the address book if it has changed, unless the last write is still in progress.
+    fn write_book(&mut self) {
+        if self
+            .writing
+            .as_ref()
+            .is_some_and(|write| !write.is_finished())
+        {
+            return;
+        }
+        if let Some(book) = self.core.take_changed_book() {
+            self.writing = Some(write(self.dependencies.home.clone(), book));
+        }
+    }
+
+    /// Finds the address that the host of a key has now, if a person has named one.
+    fn look_up(&self, key: Fingerprint, context: &mut Context<Self>) {
+        let Some(name) = self.dependencies.home.host_of(&key) else {
+            return;
+        };
+        let registry = context.address();
+        actix_rt::spawn(async move {
+            match host::look_up(&name, STATUS_PORT).await {
+                Ok(address) => registry.do_send(Input::Located(key, address)),
+                Err(error) => log::debug!("cannot look up {name}: {error}"),
+            }
+        });
     }
 
     /// Answers the requests for addresses whose peers are not spare, or no longer.
@@ -177,6 +225,11 @@ impl PeerRegistry {
                         this.input(Input::Unconfirmed(keys.unwrap_or_default()), context);
                     }));
                 }
+                Effect::Tell(key, message) => self
+                    .dependencies
+                    .links
+                    .do_send(status::Input::Tell(key, message)),
+                Effect::LookUp(key) => self.look_up(key, context),
                 Effect::Warn(line) => log::warn!(target: "registry", "{line}"),
                 Effect::Announce(state) => {
                     if let Some(discovery) = &self.dependencies.discovery {
@@ -207,11 +260,51 @@ impl Actor for PeerRegistry {
     fn started(&mut self, context: &mut Self::Context) {
         // Discovery never waits for this actor. If its mailbox is full, discovery sends `Missed` later.
         context.set_mailbox_capacity(256);
-        context.run_interval(TICK, |this, context| this.input(Input::Tick, context));
+        context.run_interval(TICK, |this, context| {
+            this.input(Input::Tick, context);
+            this.write_book();
+        });
         context.run_interval(CHECK_INTERVAL, |this, context| {
             this.input(Input::CheckAgain, context);
+            let hosts = hosts_of(this.dependencies.status);
+            this.input(Input::Interfaces(hosts), context);
         });
     }
+}
+
+/// Returns the addresses of this machine at which a port answers that is bound to this address.
+pub fn hosts_of(bound: SocketAddr) -> Vec<IpAddr> {
+    host::reachable_at(bound)
+        .iter()
+        .map(SocketAddr::ip)
+        .collect()
+}
+
+impl Handler<WriteBook> for PeerRegistry {
+    type Result = ResponseFuture<()>;
+
+    fn handle(&mut self, _: WriteBook, _: &mut Self::Context) -> Self::Result {
+        let earlier = self.writing.take();
+        let book = self.core.take_changed_book();
+        let home = self.dependencies.home.clone();
+        Box::pin(async move {
+            // A write reports its own errors.
+            if let Some(earlier) = earlier {
+                let _ = earlier.await;
+            }
+            if let Some(book) = book {
+                let _ = write(home, book).await;
+            }
+        })
+    }
+}
+
+fn write(home: Home, book: AddressBook) -> JoinHandle<()> {
+    spawn_blocking(move || {
+        if let Err(error) = home.store_address_book(&book) {
+            log::warn!(target: "registry", "{error}");
+        }
+    })
 }
 
 /// Returns why nothing answers at this address; `None` if something does.

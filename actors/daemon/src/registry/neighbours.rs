@@ -4,10 +4,11 @@
 //! oldest link. A daemon with few peers uses this only for those that have no room for it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use flotilla_messages::Fingerprint;
-use flotilla_net::membership::{Peer, retry_delay};
+use flotilla_net::membership::retry_delay;
 use flotilla_net::trust::Hearsay;
 
 use super::table::{PeerRecord, RegistryTable};
@@ -150,8 +151,12 @@ impl Neighbours {
         }
     }
 
-    /// Returns the peers to dial now. Walks all candidates only once in a round, and while neighbours are missing.
-    pub fn choose<'a>(&mut self, now: Instant, table: &'a RegistryTable) -> Vec<&'a Peer> {
+    /// Returns the peers to dial now, with their addresses. Walks all candidates only once in a round, and while neighbours are missing.
+    pub fn choose(
+        &mut self,
+        now: Instant,
+        table: &RegistryTable,
+    ) -> Vec<(Fingerprint, Vec<SocketAddr>)> {
         // A dial that has not been answered in time gives up its place.
         let late = self.dials.iter().filter(|(_, end)| **end <= now);
         for key in late.map(|(key, _)| *key).collect::<Vec<_>>() {
@@ -189,16 +194,12 @@ impl Neighbours {
                 self.urgent = None;
             }
             self.needed.remove(&key);
-            match table
-                .get(&key)
-                .filter(|seen| seen.is_present())
-                .and_then(|seen| seen.peer.as_ref())
-            {
+            match table.get(&key).filter(|seen| seen.is_present()) {
                 Some(_) if self.dials.contains_key(&key) => {}
-                Some(peer) => {
+                Some(seen) => {
                     log::debug!("choosing {key} as a neighbour");
                     self.dials.insert(key, now + DIAL_TIMEOUT);
-                    peers.push(peer);
+                    peers.push((key, seen.status_addresses()));
                 }
                 None => self.remove(key),
             }
@@ -215,7 +216,7 @@ impl Neighbours {
         self.next_look.get_or_insert(now);
         self.need_any(now, 1);
         let distant = table.iter().filter(|(_, seen)| {
-            seen.is_spare() && seen.peer.as_ref().is_some_and(|peer| peer.distant)
+            seen.is_spare() && seen.announced().is_none_or(|peer| peer.distant)
         });
         if let Some((key, _)) = self.random.choice(distant.collect::<Vec<_>>()) {
             self.need(*key);

@@ -6,14 +6,16 @@ use std::net::SocketAddr;
 use std::time::Instant;
 
 use flotilla_messages::Fingerprint;
+use flotilla_messages::hint::SignedHint;
 use flotilla_messages::port::local::{LinkView, RunRefusal};
 use flotilla_messages::port::status::Load;
 use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::wire::Hello;
 use flotilla_net::canonical;
 use flotilla_net::membership::{Peer, Why};
+use flotilla_net::trust::identity::AddressEntry;
 
-/// Maximum number of remembered peers that are neither on the network nor linked.
+/// Maximum number of remembered peers that are not present, and have no entry in the address book.
 const MAX_GONE: usize = 1024;
 
 /// Everything known about one peer, except trust.
@@ -23,6 +25,10 @@ pub struct PeerRecord {
     pub peer: Option<Peer>,
     /// Why it is no longer on the network; `None` if it is, or never was.
     pub gone: Option<Why>,
+    /// Its name and addresses, as they are kept on disk. Only a key that is or was trusted has any.
+    pub entry: AddressEntry,
+    /// Its latest hint since this daemon has started; verified.
+    pub hint: Option<SignedHint>,
     /// The address of its current or last link, and its Hello there.
     pub hello: Option<(SocketAddr, Hello)>,
     /// The state of its links, as shown to users; `None` instead of [`LinkView::None`].
@@ -42,6 +48,14 @@ pub struct PeerRecord {
 }
 
 impl PeerRecord {
+    /// Creates the record of a peer of which only the address book knows.
+    pub fn from_entry(entry: AddressEntry) -> Self {
+        Self {
+            entry,
+            ..Self::default()
+        }
+    }
+
     /// Records that the peer has refused a run at this time, in seconds since 1970, or else that it has run a test.
     pub fn served(&mut self, time: u64, refusal: Option<String>) {
         if let Some(reason) = refusal {
@@ -59,22 +73,51 @@ impl PeerRecord {
         }
     }
 
-    /// Returns what the peer calls itself.
+    /// Returns what the peer calls itself, or did when it was last heard of.
     pub fn name(&self) -> Option<String> {
-        let announced = self
-            .peer
-            .as_ref()
-            .and_then(|peer| peer.presence.label.name.shown());
-        let greeted = self
-            .hello
-            .as_ref()
-            .map(|(_, hello)| untrusted_text(&hello.name, NAME));
-        announced.or(greeted).filter(|name| !name.is_empty())
+        let announced = self.peer.as_ref().map(|peer| peer.presence.label.name);
+        let greeted = self.hello.as_ref().map(|(_, hello)| &hello.name);
+        let kept = self.entry.name.as_ref();
+        let name = announced.and_then(|name| name.shown());
+        name.or_else(|| Some(untrusted_text(kept.or(greeted)?, NAME)))
+            .filter(|name| !name.is_empty())
+    }
+
+    /// Returns the peer as discovery knows it, as long as its datagrams arrive.
+    pub fn announced(&self) -> Option<&Peer> {
+        if self.gone.is_some() {
+            return None;
+        }
+        self.peer.as_ref()
+    }
+
+    /// Whether the address book has anything of the peer.
+    pub fn has_entry(&self) -> bool {
+        self.entry != AddressEntry::default()
     }
 
     /// Whether the peer is present, as far as a link or discovery shows.
     pub fn is_present(&self) -> bool {
-        self.is_linked() || (self.peer.is_some() && self.gone.is_none())
+        self.is_linked() || self.is_spare() || self.announced().is_some()
+    }
+
+    /// Whether the state of its link is still shown while the peer is dialled.
+    pub fn outlasts_dials(&self) -> bool {
+        matches!(self.link, Some(LinkView::Spare | LinkView::Down { .. }))
+    }
+
+    /// Returns the number of tests that the peer runs at a time.
+    pub fn jobs(&self) -> Option<u16> {
+        let heard = self.peer.as_ref().map(|peer| peer.presence.jobs);
+        let greeted = self
+            .hello
+            .as_ref()
+            .and_then(|(_, hello)| hello.jobs.try_into().ok());
+        if self.announced().is_some() {
+            heard
+        } else {
+            greeted.or(heard)
+        }
     }
 
     /// Whether a link to the peer is up, so that work could be agreed on.
@@ -97,28 +140,54 @@ impl PeerRecord {
         self.link.take_if(|link| *link == LinkView::Spare);
     }
 
-    /// Returns the address of its Work port: on the host of its link, or otherwise where discovery last received it.
+    /// Returns the addresses of its Status port that datagrams or links have shown, the likeliest first.
+    pub fn status_addresses(&self) -> Vec<SocketAddr> {
+        let mut addresses = Vec::new();
+        let heard = self
+            .announced()
+            .into_iter()
+            .flat_map(Peer::status_addresses);
+        for address in heard.chain(self.entry.reached.iter().copied()) {
+            if !addresses.contains(&address) {
+                addresses.push(address);
+            }
+        }
+        addresses
+    }
+
+    /// Whether the peer has dialled its current or last link, as far as is known.
+    pub fn has_dialled(&self) -> bool {
+        match (&self.hello, &self.hint) {
+            (Some((address, _)), Some(signed)) => address.port() != signed.hint.status_port,
+            _ => false,
+        }
+    }
+
+    /// Returns the number of its Work port, from the later of its datagram and its hint.
+    fn work_port(&self) -> Option<u16> {
+        let heard = self.peer.as_ref().map(|peer| &peer.presence);
+        let hinted = self.hint.as_ref().map(|signed| &signed.hint);
+        match (heard, hinted) {
+            (Some(heard), Some(hinted)) if heard.boot > hinted.serial => Some(heard.work_port),
+            (_, Some(hinted)) => Some(hinted.work_port),
+            (heard, None) => heard.map(|heard| heard.work_port),
+        }
+    }
+
+    /// Returns the address of its Work port: on the host of its link, or otherwise where it was last heard or reached.
     /// Anybody can repeat a datagram, so of the hosts of a spare peer, that of its last link comes first.
     pub fn work_address(&self) -> Option<SocketAddr> {
-        let peer = self.peer.as_ref()?;
         let is_heard = |at: &SocketAddr| {
-            peer.addresses
-                .iter()
-                .any(|heard| heard.ip() == at.ip().to_canonical())
+            let hosts = self.announced().map(|peer| &peer.addresses);
+            hosts.is_none_or(|hosts| hosts.iter().any(|heard| heard.ip() == at.ip()))
         };
-        let holds = |at| self.is_linked() || (self.is_spare() && is_heard(at));
-        let linked = self
-            .hello
-            .as_ref()
-            .filter(|(at, _)| holds(at))
-            .map(|(address, _)| {
-                let mut address = *address;
-                address.set_port(peer.presence.work_port);
-                address
-            });
-        linked
-            .or_else(|| peer.work_addresses().next())
-            .map(canonical)
+        let linked = self.hello.as_ref().map(|(at, _)| canonical(*at));
+        let linked = linked.filter(|at| self.is_linked() || (self.is_spare() && is_heard(at)));
+        let heard = self.peer.iter().flat_map(|peer| &peer.addresses);
+        let mut others = heard.chain(&self.entry.reached).chain(&self.entry.hinted);
+        let mut address = linked.or_else(|| others.next().copied())?;
+        address.set_port(self.work_port()?);
+        Some(canonical(address))
     }
 }
 
@@ -126,7 +195,7 @@ impl PeerRecord {
 #[derive(Debug, Default)]
 pub struct RegistryTable {
     seen: BTreeMap<Fingerprint, PeerRecord>,
-    /// The peers that are not present, by the time of their last change.
+    /// The peers that may be forgotten, by the time of their last change.
     absent: BTreeSet<(Option<Instant>, Fingerprint)>,
 }
 
@@ -136,19 +205,30 @@ impl RegistryTable {
         self.seen.iter()
     }
 
+    /// Returns the number of records.
+    pub(super) fn len(&self) -> usize {
+        self.seen.len()
+    }
+
+    /// Returns the keys of the peers that have a link, in order.
+    pub fn linked(&self) -> Vec<Fingerprint> {
+        let linked = self.seen.iter().filter(|(_, seen)| seen.is_linked());
+        linked.map(|(key, _)| *key).collect()
+    }
+
     /// Returns the record of one peer.
     pub fn get(&self, key: &Fingerprint) -> Option<&PeerRecord> {
         self.seen.get(key)
     }
 
     /// Changes the record of one peer. Discovery limits how many peers are present, and trust limits how many are
-    /// linked. Of all others, only those that changed most recently are kept.
+    /// linked or have entries. Of all others, only those that changed most recently are kept.
     pub fn change(&mut self, now: Instant, key: Fingerprint, change: impl FnOnce(&mut PeerRecord)) {
         let seen = self.seen.entry(key).or_default();
         self.absent.remove(&(seen.changed, key));
         change(seen);
         seen.changed = Some(now);
-        if !seen.is_present() {
+        if !seen.is_present() && !seen.has_entry() {
             self.absent.insert((seen.changed, key));
         }
         if self.absent.len() > MAX_GONE
@@ -165,12 +245,7 @@ impl RegistryTable {
         mut certain: BTreeSet<Fingerprint>,
         capacity: usize,
     ) -> BTreeSet<Fingerprint> {
-        certain.extend(
-            self.seen
-                .iter()
-                .filter(|(_, seen)| seen.is_linked())
-                .map(|(key, _)| *key),
-        );
+        certain.extend(self.linked());
         let mut others: Vec<_> = self
             .seen
             .iter()
@@ -182,12 +257,13 @@ impl RegistryTable {
         certain
     }
 
-    /// Takes the complete list of present peers from discovery. Peers that are not in the list count as gone.
-    pub fn replace_present(&mut self, now: Instant, peers: Vec<Peer>) {
+    /// Takes the complete list of present peers from discovery. Peers that are not in the list count as gone, and
+    /// are returned.
+    pub fn replace_present(&mut self, now: Instant, peers: Vec<Peer>) -> BTreeSet<Fingerprint> {
         let heard = self
             .seen
             .iter()
-            .filter(|(_, seen)| seen.peer.is_some() && seen.gone.is_none());
+            .filter(|(_, seen)| seen.announced().is_some());
         let mut missing: BTreeSet<Fingerprint> = heard.map(|(key, _)| *key).collect();
         for peer in peers {
             missing.remove(&peer.fingerprint);
@@ -196,9 +272,13 @@ impl RegistryTable {
                 seen.peer = Some(peer);
             });
         }
-        for key in missing {
-            self.change(now, key, |seen| seen.gone = Some(Why::Silent));
+        for key in &missing {
+            self.change(now, *key, |seen| {
+                seen.gone = Some(Why::Silent);
+                seen.unspare();
+            });
         }
+        missing
     }
 }
 

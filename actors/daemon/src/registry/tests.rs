@@ -21,7 +21,8 @@ use tempfile::TempDir;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::{
-    GetPeers, GetWorkAddress, Input, PeerRegistry, RegistryCore, RegistryDependencies, Unresponsive,
+    GetPeers, GetWorkAddress, Input, OwnHint, PeerRegistry, RegistryCore, RegistryDependencies,
+    Unresponsive,
 };
 use crate::status::{self, LinkReport};
 
@@ -100,9 +101,16 @@ impl Host {
         let approve = Command::Approve(secret().verifying_key().to_bytes());
         trust.send(approve).await.unwrap().unwrap();
         trust.send(GetStandings).await.unwrap();
-        let core = RegistryCore::new(SUPPORTED_VERSIONS, OwnState::new(1), 0);
+        let core = RegistryCore::new(
+            SUPPORTED_VERSIONS,
+            OwnState::new(1),
+            OwnHint::new(secret(), Default::default()),
+            0,
+        );
         let dependencies = RegistryDependencies {
             own: Fingerprint([0; 32]),
+            home,
+            status: "127.0.0.1:9994".parse().unwrap(),
             trusted,
             trust,
             links: links.recipient(),

@@ -50,9 +50,7 @@ pub fn view(
     PeerView {
         fingerprint: key,
         address: seen.work_address().map(|address| address.to_string()),
-        jobs: peer
-            .map(|peer| peer.presence.jobs)
-            .or_else(|| hello?.jobs.try_into().ok()),
+        jobs: seen.jobs(),
         platform: hello.map(|hello| {
             format!(
                 "{} {}",
@@ -112,12 +110,6 @@ fn unusable(
     standing: Option<&Standing>,
     from: Viewpoint<'_>,
 ) -> Option<Unusable> {
-    let because = |reason: &str| {
-        Some(Unusable {
-            reason: reason.to_owned(),
-            remedy: None,
-        })
-    };
     match standing.map(|standing| &standing.trust) {
         Some(Ok(_)) => {}
         Some(Err(DistrustReason::Barred | DistrustReason::RevokedBy(_))) => {
@@ -136,7 +128,7 @@ fn unusable(
         }
         None => return Some(untrusted(key, &DistrustReason::NotApproved, false)),
     }
-    if let Some(peer) = &seen.peer {
+    if let Some(peer) = seen.announced() {
         let (oldest, newest) = peer.presence.protocol;
         let theirs = Versions { oldest, newest };
         if from.versions.meet(theirs).is_none() {
@@ -151,49 +143,97 @@ fn unusable(
         }
     }
     match (&seen.link, &seen.gone) {
-        (Some(LinkView::Up { suspected: false }), _) => match (&seen.peer, &seen.checked) {
-            // The peer dialled this machine before discovery received anything from it, so its Work port is unknown.
-            (None, _) => because("connecting"),
-            (Some(peer), _) if peer.presence.jobs == 0 => because("offers no job slots"),
-            _ if seen.load.is_some_and(|load| load.draining) => because("draining"),
-            (Some(_), Some((address, Some(failure)))) => Some(Unusable {
-                reason: format!("TCP port {} does not answer ({failure})", address.port()),
-                remedy: Some(FIREWALL.to_owned()),
-            }),
-            (Some(_), _) => None,
-        },
         (Some(LinkView::Up { suspected: true }), _) => because("not responding"),
+        (Some(LinkView::Spare), _)
+            if !seen.has_accepted() && trusts_me(seen, standing).is_none() =>
+        {
+            because("not known to trust this machine")
+        }
+        (Some(LinkView::Up { .. } | LinkView::Spare), _) => unfit(seen),
         (_, Some(Why::Goodbye)) => because("left the network"),
+        (
+            Some(LinkView::Down {
+                cause: LinkFailure::Distrust,
+                ..
+            }),
+            _,
+        ) => Some(refusing(seen, standing, from.own)),
         (_, Some(Why::Silent)) => because("no longer seen on the network"),
         (_, Some(Why::Crowded)) => because("dropped: too many unknown peers"),
-        (Some(LinkView::Spare), None) => match &seen.peer {
-            None => because("not seen on the network"),
-            Some(_) if !seen.has_accepted() && trusts_me(seen, standing).is_none() => {
-                because("not known to trust this machine")
-            }
-            Some(peer) if peer.presence.jobs == 0 => because("offers no job slots"),
-            Some(_) => None,
-        },
         (Some(LinkView::Dialling), None) => because("connecting"),
-        (Some(LinkView::Down { reason, cause }), None) => {
-            let (reason, remedy) = match cause {
-                // This machine may have been revoked, so an approval is not advised.
-                LinkFailure::Distrust if trusted_before(seen, standing, from.own) => {
-                    ("no longer trusts this machine".to_owned(), None)
-                }
-                LinkFailure::Distrust => (
-                    "does not trust this machine yet".to_owned(),
-                    Some(format!("run `peerd approve {}` there", from.own.short())),
-                ),
-                LinkFailure::Blocked => (reason.clone(), Some(FIREWALL.to_owned())),
-                LinkFailure::Other => (format!("not connected: {reason}"), None),
+        (
+            Some(LinkView::Down {
+                reason,
+                cause: LinkFailure::Blocked,
+            }),
+            None,
+        ) => {
+            // Datagrams show that a peer is switched on.
+            let remedy = if seen.peer.is_some() {
+                FIREWALL
+            } else {
+                OUT_OF_REACH
             };
-            Some(Unusable { reason, remedy })
+            Some(Unusable {
+                reason: reason.clone(),
+                remedy: Some(remedy.to_owned()),
+            })
         }
+        (Some(LinkView::Down { reason, .. }), None) => because(&format!("not connected: {reason}")),
         (Some(LinkView::None) | None, None) if seen.peer.is_none() => {
             because("not seen on the network")
         }
         (Some(LinkView::None) | None, None) => because("not connected yet"),
+    }
+}
+
+/// Returns an obstacle for which there is no remedy.
+fn because(reason: &str) -> Option<Unusable> {
+    Some(Unusable {
+        reason: reason.to_owned(),
+        remedy: None,
+    })
+}
+
+/// Returns why a peer that is linked or spare cannot run tests; `None` if it can.
+fn unfit(seen: &PeerRecord) -> Option<Unusable> {
+    // The first message about its Work port is still on its way.
+    if seen.work_address().is_none() {
+        return because("connecting");
+    }
+    if seen.jobs() == Some(0) {
+        return because("offers no job slots");
+    }
+    if seen.load.is_some_and(|load| load.draining) {
+        return because("draining");
+    }
+    let Some((address, Some(failure))) = &seen.checked else {
+        return None;
+    };
+    let silence = format!("TCP port {} does not answer ({failure})", address.port());
+    let (reason, remedy) = if seen.has_dialled() && seen.announced().is_none() {
+        (format!("reaches this machine, but its {silence}"), ONE_WAY)
+    } else {
+        (silence, FIREWALL)
+    };
+    Some(Unusable {
+        reason,
+        remedy: Some(remedy.to_owned()),
+    })
+}
+
+/// Returns the obstacle of a peer that has refused this machine's key.
+fn refusing(seen: &PeerRecord, standing: Option<&Standing>, own: Fingerprint) -> Unusable {
+    // This machine may have been revoked, so an approval is not advised.
+    if trusted_before(seen, standing, own) {
+        return Unusable {
+            reason: "no longer trusts this machine".to_owned(),
+            remedy: None,
+        };
+    }
+    Unusable {
+        reason: "does not trust this machine yet".to_owned(),
+        remedy: Some(format!("run `peerd approve {}` there", own.short())),
     }
 }
 
@@ -206,6 +246,10 @@ fn trusted_before(seen: &PeerRecord, standing: Option<&Standing>, own: Fingerpri
 
 /// The remedy if datagrams of a peer arrive, but its TCP port does not answer.
 const FIREWALL: &str = "a firewall may be blocking it";
+/// The remedy if only the peer can open connections.
+const ONE_WAY: &str = "it may be behind NAT or a firewall; it can still run its tests here";
+/// The remedy if nothing at all comes from a peer.
+const OUT_OF_REACH: &str = "it may be off, or behind NAT or a firewall";
 
 fn untrusted(key: Fingerprint, why: &DistrustReason, trusts_me: bool) -> Unusable {
     let command = format!("run `peerd approve {}`", key.short());
@@ -336,11 +380,6 @@ mod tests {
                 Some(LinkView::Spare),
                 None,
                 Some("not known to trust this machine"),
-            ),
-            (
-                Some(LinkView::Spare),
-                Some(Why::Silent),
-                Some("no longer seen on the network"),
             ),
         ];
         for (link, gone, words) in cases {

@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use actix::{Actor, Addr, Arbiter, AsyncContext, Context, Recipient};
 use ed25519_dalek::SigningKey;
+use flotilla_messages::hint::Hint;
 use flotilla_messages::{Fingerprint, MachineName};
 use flotilla_net::Endpoint;
 use flotilla_net::discovery::{
@@ -24,7 +25,7 @@ use crate::lifecycle::{DaemonEvent, Stop};
 use crate::local::{DaemonInfo, LocalDependencies, LocalHandler};
 use crate::observer::Observer;
 use crate::pairing::{Pairing, PairingDependencies};
-use crate::registry::{PeerRegistry, RegistryCore, RegistryDependencies};
+use crate::registry::{self, OwnHint, PeerRegistry, RegistryCore, RegistryDependencies, WriteBook};
 use crate::settings::{Settings, UdpSettings};
 use crate::status::{StatusDependencies, StatusHandler};
 use crate::work::{
@@ -94,6 +95,10 @@ impl Daemon {
         let own = ledger.identity().fingerprint();
         let key = ledger.identity().signing_key().clone();
         let trusted: TrustedKeys = ledger.core().trusted().copied().collect();
+        let restore = registry::Input::Restore {
+            trusted: ledger.core().trusted().copied().collect(),
+            book: home.address_book(),
+        };
         let confinement = confinement(home, &settings.work_settings, &mut warnings).await;
         let extent = confinement.as_ref().ok().map(|found| found.extent);
         // The limit of memory is one for all jobs together.
@@ -109,6 +114,7 @@ impl Daemon {
         let status = status_context.address();
         let work = work_context.address();
         let local = local_context.address();
+        registry.do_send(restore);
 
         // All that can fail comes before the first actor, so that an error leaves nothing running.
         let ports = Ports::new(&settings, &key, &trusted, boot, extent)?;
@@ -128,7 +134,7 @@ impl Daemon {
                 start_discovery(
                     &settings,
                     udp,
-                    key,
+                    key.clone(),
                     boot,
                     &listeners,
                     registry.clone().recipient(),
@@ -153,10 +159,13 @@ impl Daemon {
         let core = RegistryCore::new(
             settings.versions,
             OwnState::new(settings.slots),
+            OwnHint::new(key, first_hint(&settings.name, boot, addresses)),
             fastrand::u64(..),
         );
         let for_registry = RegistryDependencies {
             own,
+            home: home.clone(),
+            status: addresses.status,
             trusted: trusted.clone(),
             trust: trust.clone(),
             links: status.clone().recipient(),
@@ -164,13 +173,11 @@ impl Daemon {
         };
         registry_context.run(PeerRegistry::new(core, for_registry, watch("PeerRegistry")));
 
-        let shared_port = settings.discovery.as_ref().map(|udp| udp.network.port);
         let for_pairing = PairingDependencies {
             own,
             port: ports.status.for_pairing(),
             trust: trust.clone(),
             registry: registry.clone(),
-            discovery: discovery.clone().zip(shared_port),
         };
         let pairing = Pairing::new(for_pairing, watch("Pairing")).start();
 
@@ -307,6 +314,7 @@ impl Daemon {
         {
             log::debug!(target: "daemon", "not waiting any longer for peers that do not read");
         }
+        let _ = self.registry.send(WriteBook).await;
         let _ = self.trust.send(StopTrustStore).await;
         self.arbiter.stop();
         // If the thread has panicked, that was reported as the death of its actor.
@@ -332,6 +340,17 @@ async fn confinement(
             warnings.push(warning);
             Err(why)
         }
+    }
+}
+
+/// Returns the hint with which a daemon starts.
+fn first_hint(name: &str, boot: u64, addresses: Addresses) -> Hint {
+    Hint {
+        serial: boot,
+        name: MachineName::new(name),
+        work_port: addresses.work.port(),
+        status_port: addresses.status.port(),
+        hosts: registry::hosts_of(addresses.status),
     }
 }
 

@@ -7,7 +7,6 @@
 //! Links with one key and different boots lead to a daemon that has restarted, or to twins. Both are kept and pinged: a
 //! dead link ends by itself, and twins that replaced each other's links would never stop dialling.
 
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 
@@ -15,7 +14,7 @@ use actix::Message;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{LinkFailure, LinkView};
 use flotilla_messages::port::status::{
-    Load, MAX_BYTES_TO_STRANGERS, Serial, StatusMessage, WatchMessage,
+    HintMessage, Load, MAX_BYTES_TO_STRANGERS, Serial, StatusMessage, WatchMessage,
 };
 use flotilla_messages::wire::Hello;
 use flotilla_net::link::{Allowance, End, KEY_NOT_TRUSTED, LinkId};
@@ -24,7 +23,7 @@ use serde_bytes::ByteBuf;
 
 use super::bounds::{NO_ROOM, made_room, surplus};
 
-/// An input of the core. Other actors send `Dial`, `Bound`, `OwnLoad` and `Doubt` to its handler.
+/// An input of the core. Other actors send `Dial`, `Bound`, `OwnLoad`, `Tell` and `Doubt` to its handler.
 #[derive(Clone, Debug, Message)]
 #[rtype(result = "()")]
 pub enum Input {
@@ -75,6 +74,8 @@ pub enum Input {
     Bound(bool),
     /// The load of this machine.
     OwnLoad(Load),
+    /// Send this to a neighbour.
+    Tell(Fingerprint, HintMessage),
     /// This peer did not do what it should: check whether it still responds.
     Doubt(Fingerprint),
 }
@@ -149,6 +150,13 @@ pub enum LinkReport {
         /// The state of the links.
         view: LinkView,
     },
+    /// A peer has sent a message about hints. Nothing of it has been verified.
+    Hint {
+        /// The key of the peer.
+        key: Fingerprint,
+        /// The message.
+        message: HintMessage,
+    },
     /// A key is in use in two places.
     Twin(Twin),
     /// A peer reports its load.
@@ -209,6 +217,8 @@ struct Dial {
     number: u64,
     /// The port that is dialled.
     port: u16,
+    /// Why the first address has failed. That one is the likeliest, so its reason is the one to show.
+    first_failure: Option<(String, LinkFailure)>,
     rest: VecDeque<SocketAddr>,
     /// The current address answered: a link is up, but not mutual yet.
     up: bool,
@@ -311,6 +321,7 @@ impl StatusCore {
                 self.bounded = bounded;
                 self.make_room(None, effects);
             }
+            Input::Tell(key, message) => self.tell(key, &StatusMessage::Hint(message), effects),
             Input::Doubt(key) => self.close(key, "it did not respond to work", effects),
         }
     }
@@ -340,14 +351,23 @@ impl StatusCore {
     fn dial(&mut self, key: Fingerprint, addresses: Vec<SocketAddr>, effects: &mut Vec<Effect>) {
         if let Some((_, live)) = self.mutual_links_to(key).next() {
             effects.push(live.linked());
-        } else if let Entry::Vacant(vacant) = self.dials.entry(key) {
-            vacant.insert(Dial {
-                number: 0,
-                port: 0,
-                rest: addresses.into(),
-                up: false,
-                closed: false,
-            });
+        } else if let Some(dial) = self.dials.get_mut(&key) {
+            // The dial in progress may be at the addresses of last week.
+            if !dial.closed {
+                dial.rest = addresses.into();
+            }
+        } else {
+            self.dials.insert(
+                key,
+                Dial {
+                    number: 0,
+                    port: 0,
+                    first_failure: None,
+                    rest: addresses.into(),
+                    up: false,
+                    closed: false,
+                },
+            );
             if !self.try_next(key, effects) {
                 self.dials.remove(&key);
                 effects.push(Effect::Report(LinkReport::Failed {
@@ -501,6 +521,9 @@ impl StatusCore {
                 effects.push(Effect::Report(LinkReport::Load { key, load }));
             }
             StatusMessage::Watch(message) => effects.push(Effect::Watch(link, message)),
+            StatusMessage::Hint(message) => {
+                effects.push(Effect::Report(LinkReport::Hint { key, message }));
+            }
             StatusMessage::Ping => self.send(link, StatusMessage::Pong, effects),
             StatusMessage::Pong => self.answered(link, key, effects),
             StatusMessage::Twin(host) => {
@@ -705,6 +728,9 @@ impl StatusCore {
 
             // The dial is no failure if the peer has linked from its side in the meantime.
             let is_linked = self.is_mutual(key);
+            if !refused && let Some(dial) = self.dials.get_mut(&key) {
+                (reason, cause) = dial.first_failure.get_or_insert((reason, cause)).clone();
+            }
             if !is_linked && !refused && !stranger && self.try_next(key, effects) {
                 return;
             }

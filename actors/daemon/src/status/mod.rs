@@ -61,7 +61,7 @@ pub(crate) struct StatusDependencies {
     pub pairing: Recipient<LinkNews<StatusMessage>>,
 }
 
-/// A request to the trust store that must be finished before the next message of a link is read.
+/// A request to the trust store or the registry that must be finished before the next message of a link is read.
 type Pending = ResponseActFuture<StatusHandler, ()>;
 
 /// The activity of this machine has changed.
@@ -145,6 +145,10 @@ impl StatusHandler {
                         this.send(link, StatusMessage::Statement(statement));
                     }
                 })));
+            }
+            Effect::Report(report @ LinkReport::Hint { .. }) => {
+                let handled = wrap_future(self.dependencies.reports.send(report));
+                return Some(Box::pin(handled.map(|_, _, _| ())));
             }
             Effect::Report(report) => self.dependencies.reports.do_send(report),
             Effect::Watch(link, message) => {

@@ -205,7 +205,9 @@ impl Network {
             Effect::Report(LinkReport::Shown { key, view }) => {
                 self.said[from][host(key)].view = Some(view);
             }
-            Effect::Report(LinkReport::Twin(twin)) => panic!("{twin:?}"),
+            Effect::Report(odd @ (LinkReport::Twin(_) | LinkReport::Hint { .. })) => {
+                panic!("{odd:?}")
+            }
             Effect::Trust(_)
             | Effect::Wanted { .. }
             | Effect::Watch(..)

@@ -15,8 +15,9 @@ use std::{fs, io};
 use actix::{Actor, Addr, Handler, Message, MessageResult, SyncArbiter, SyncContext};
 use flotilla_messages::Fingerprint;
 use flotilla_messages::inputs::{
-    Digest, MAX_DIRECTORY_SIZE, Pack, PackError, PackPart, Packer, Survey as Tree, SurveyError,
-    TreeLimits, Unpacked, survey,
+    Base, DifferencePiece, Digest, MAX_BASES, MAX_DIRECTORY_SIZE, MAX_PATCHED_SIZE, Pack,
+    PackError, PackPart, Packer, Survey as Tree, SurveyError, TreeLimits, Unpacked,
+    max_difference_size, patch, survey,
 };
 use flotilla_messages::port::activity::StoreSize;
 use flotilla_messages::port::work::LARGE_BLOB;
@@ -82,6 +83,9 @@ pub enum StoreError {
         /// The size or the kind that the tree requires.
         expected: String,
     },
+    /// A difference is against a base that this machine did not name, or is too large.
+    #[error("received a difference for blob {0} that cannot be accepted")]
+    Difference(Digest),
     /// The disk is too small for a workspace that needs this many more bytes.
     #[error("not enough disk space for {} MiB of inputs (work.min-free-disk)", .0.div_ceil(1 << 20))]
     TooLarge(u64),
@@ -110,7 +114,8 @@ pub enum Lack {
 pub struct StoredPack {
     /// The number of blobs still to come, including `large`.
     pub left: usize,
-    /// After the last directory of a client that sends all: the large files, which must be requested.
+    /// Large files that must be requested: all of them after the last directory of a client that sends all, or the one
+    /// that a difference did not give.
     pub large: Vec<Digest>,
 }
 
@@ -212,6 +217,10 @@ struct StoreJob {
     wanted: HashMap<Digest, Option<u64>>,
     /// While the client sends all without being asked: what has arrived. It sends what other jobs have stored, too.
     pushed: Option<HashSet<Digest>>,
+    /// The bases that the client may use.
+    bases: Vec<Digest>,
+    /// What has arrived of the current difference.
+    difference: Vec<u8>,
     root: Digest,
     workspace: Option<Workspace>,
     /// Set once all directories are known: the workspace is then laid out while files arrive.
@@ -311,6 +320,8 @@ impl InputStore {
             files: BTreeSet::new(),
             wanted: HashMap::new(),
             pushed: None,
+            bases: Vec::new(),
+            difference: Vec::new(),
             root,
             workspace: None,
             laying: None,
@@ -442,12 +453,7 @@ impl InputStore {
         let keep = || {
             store
                 .put(owner, pack, unpacked)
-                .map_err(|error| match error {
-                    BlobError::NoRoom { size, limit, .. } if is_shared && size <= limit => {
-                        StoreError::Crowded
-                    }
-                    error => error.into(),
-                })
+                .map_err(|error| not_kept(error, is_shared))
         };
         let lay = || {
             job.laying
@@ -464,6 +470,61 @@ impl InputStore {
             }
         }
         Ok(())
+    }
+
+    /// Returns those of a client's bases that are in the store, and lets its job use them.
+    pub fn find_bases(&mut self, id: LinkId, offered: &[Base]) -> Result<Vec<Digest>, StoreError> {
+        let (job, store, _) = self.job(id)?;
+        let mut found = Vec::new();
+        for Base { digest, size } in offered.iter().take(MAX_BASES) {
+            let is_here = store.locate(digest).is_some_and(|it| it.size() == *size);
+            if is_here && *size <= MAX_PATCHED_SIZE {
+                found.push(*digest);
+            }
+        }
+        job.bases.extend(&found);
+        Ok(found)
+    }
+
+    /// Takes a piece of a difference. With the last one, stores the blob, or has it requested again.
+    pub fn put_difference(
+        &mut self,
+        id: LinkId,
+        piece: &DifferencePiece,
+    ) -> Result<StoredPack, StoreError> {
+        let is_shared = self.jobs.len() > 1;
+        let (job, store, _) = self.job(id)?;
+        let blob = piece.blob;
+        let Some(&Some(size)) = job.wanted.get(&blob) else {
+            return Err(StoreError::Unasked(blob));
+        };
+        job.difference.extend(&piece.bytes);
+        if !job.bases.contains(&piece.base)
+            || job.difference.len() as u64 > max_difference_size(size)
+        {
+            return Err(StoreError::Difference(blob));
+        }
+        let mut large = Vec::new();
+        if piece.is_last {
+            let difference = std::mem::take(&mut job.difference);
+            // The base may have been evicted meanwhile, or be damaged.
+            let base = store.read(&piece.base)?.unwrap_or_default();
+            match patch(&base, &difference, blob, size) {
+                Ok(bytes) => {
+                    let kept = store.put_verified(blob, &bytes);
+                    kept.map_err(|error| not_kept(error, is_shared))?;
+                    job.wanted.remove(&blob);
+                }
+                Err(error) => {
+                    log::info!(target: "work", "requesting blob {blob} whole: {error}");
+                    large.push(blob);
+                }
+            }
+        }
+        Ok(StoredPack {
+            left: job.wanted.len(),
+            large,
+        })
     }
 
     /// Stores a pack from another peer, provided that it contains `only` these blobs.
@@ -673,6 +734,14 @@ fn check_wanted(
         });
     }
     Ok(())
+}
+
+/// Returns why a blob was not stored. `is_shared`: other jobs use the store, and will make room when they end.
+fn not_kept(error: BlobError, is_shared: bool) -> StoreError {
+    match error {
+        BlobError::NoRoom { size, limit, .. } if is_shared && size <= limit => StoreError::Crowded,
+        error => error.into(),
+    }
 }
 
 fn not_created(path: &Path) -> impl FnOnce(io::Error) -> StoreError {

@@ -20,7 +20,7 @@ use flotilla_execution::executor::{
     ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, LeaseResult,
 };
 use flotilla_execution::pool::ClientPaths;
-use flotilla_messages::inputs::Pack;
+use flotilla_messages::inputs::{DifferencePiece, Pack};
 use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::port::activity::{JobActivity, Subject};
 use flotilla_messages::port::work::WorkMessage;
@@ -75,8 +75,8 @@ pub struct WorkSession {
     deps: Rc<SessionDeps>,
     handler: Recipient<SessionEvent>,
     packet: Option<Box<WorkPacket>>,
-    /// A pack that has arrived and is not yet on its way to the disk.
-    arriving: Option<Pack>,
+    /// What has arrived and is not yet on its way to the disk.
+    arriving: Option<Arriving>,
     /// The queue of packs for the store, and the task that empties it; from the first pack on.
     intake: Option<(Intake, SpawnHandle)>,
     job: Option<JobProcess>,
@@ -92,6 +92,12 @@ pub struct WorkSession {
     since: Instant,
     timer: Timer,
     effects: Vec<Effect>,
+}
+
+/// A message with the content of blobs.
+enum Arriving {
+    Pack(Pack),
+    Difference(DifferencePiece),
 }
 
 impl WorkSession {
@@ -134,7 +140,9 @@ impl WorkSession {
     }
 
     fn survey(&mut self, context: &mut Context<Self>) {
-        let Some(packet) = &self.packet else { return };
+        let Some(packet) = &mut self.packet else {
+            return;
+        };
         if let Err(reason) = &self.deps.confinement {
             // Before the client sends its inputs in vain.
             context.notify(Input::Broken(reason.to_string()));
@@ -144,41 +152,52 @@ impl WorkSession {
         let WorkPacket {
             root, offers_all, ..
         } = **packet;
-        let asked = self
-            .deps
-            .inputs
-            .ask(move |store| store.survey(id, key, root, offers_all));
+        // Only the first survey has any.
+        let bases = std::mem::take(&mut packet.bases);
+        let asked = self.deps.inputs.ask(move |store| {
+            let lack = store.survey(id, key, root, offers_all)?;
+            Ok((lack, store.find_bases(id, &bases)?))
+        });
         context.spawn(wrap_future::<_, Self>(asked).map(|answer, this, context| {
             let input = match answer {
-                Ok(Lack::Blobs(missing)) => Input::Surveyed(missing),
-                Ok(Lack::All) => Input::LacksAll,
+                Ok((Lack::Blobs(missing), bases)) => {
+                    if !bases.is_empty() {
+                        this.perform(Effect::Send(WorkMessage::Bases(bases)), context);
+                    }
+                    Input::Surveyed(missing)
+                }
+                Ok((Lack::All, _)) => Input::LacksAll,
                 Err(error) => broken(&error),
             };
             this.input(input, context);
         }));
     }
 
-    /// Passes the pack that has just arrived, if any, to the intake. The returned future completes when it has room there.
+    /// Passes on what has just arrived, if anything. The returned future completes when a pack has room in the intake, or
+    /// a piece of a difference is stored.
     fn store(&mut self, context: &mut Context<Self>) -> ResponseActFuture<Self, ()> {
-        let Some(pack) = self.arriving.take() else {
-            return Box::pin(ready(()));
-        };
-        let (intake, _) = self.intake.get_or_insert_with(|| {
-            let (intake, waiting) = Intake::new();
-            let session = context.address();
-            let tell = move |stored| match stored {
-                Ok(StoredPack { left, large }) => {
-                    if !large.is_empty() {
-                        session.do_send(Input::AlsoLacks(large));
-                    }
-                    session.do_send(Input::Stored { left });
-                }
-                Err(error) => session.do_send(broken(&error)),
-            };
-            let storing = waiting.store(self.client.id, self.deps.inputs.clone(), tell);
-            (intake, context.spawn(wrap_future(storing)))
-        });
-        Box::pin(wrap_future(intake.clone().add(pack)))
+        let id = self.client.id;
+        match self.arriving.take() {
+            None => Box::pin(ready(())),
+            Some(Arriving::Pack(pack)) => {
+                let (intake, _) = self.intake.get_or_insert_with(|| {
+                    let (intake, waiting) = Intake::new();
+                    let session = context.address();
+                    let tell = move |stored| tell_stored(&session, stored);
+                    let storing = waiting.store(id, self.deps.inputs.clone(), tell);
+                    (intake, context.spawn(wrap_future(storing)))
+                });
+                Box::pin(wrap_future(intake.clone().add(pack)))
+            }
+            Some(Arriving::Difference(piece)) => {
+                let session = context.address();
+                let put = self
+                    .deps
+                    .inputs
+                    .ask(move |store| store.put_difference(id, &piece));
+                Box::pin(wrap_future(async move { tell_stored(&session, put.await) }))
+            }
+        }
     }
 
     fn lay_out(&mut self, context: &mut Context<Self>) {
@@ -297,6 +316,18 @@ fn was_killed(result: &LeaseResult) -> bool {
     !output.timed_out && matches!(output.exit, Exit::Signal(9 | 15) | Exit::Code(137 | 143))
 }
 
+fn tell_stored(session: &Addr<WorkSession>, stored: Result<StoredPack, StoreError>) {
+    match stored {
+        Ok(StoredPack { left, large }) => {
+            if !large.is_empty() {
+                session.do_send(Input::AlsoLacks(large));
+            }
+            session.do_send(Input::Stored { left });
+        }
+        Err(error) => session.do_send(broken(&error)),
+    }
+}
+
 fn broken(error: &StoreError) -> Input {
     match error {
         StoreError::Crowded => Input::Stop(error.to_string()),
@@ -343,7 +374,8 @@ impl CoreActor for WorkSession {
                 self.packet = Some(packet);
             }
             Effect::Survey => self.survey(context),
-            Effect::Store(pack) => self.arriving = Some(pack),
+            Effect::Store(pack) => self.arriving = Some(Arriving::Pack(pack)),
+            Effect::Patch(piece) => self.arriving = Some(Arriving::Difference(piece)),
             Effect::Fetch {
                 blobs,
                 holder,

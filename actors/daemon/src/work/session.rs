@@ -15,13 +15,13 @@ use std::time::{Duration, Instant};
 
 use actix::Message;
 use flotilla_execution::executor::LeaseResult;
-use flotilla_messages::inputs::{Digest, Pack};
+use flotilla_messages::inputs::{DifferencePiece, Digest, Pack};
 use flotilla_messages::packet::WorkPacket;
 use flotilla_messages::port::activity::{JobStage, TestTally};
 use flotilla_messages::port::local::Exclusion;
 use flotilla_messages::port::work::{
-    DRAINED, JudgedRun, MAX_NEWS, MAX_WANTED, NEWS_BYTES, NEWS_WAIT, RemoteEnding, RemoteLease,
-    RemoteNews, Share, WorkMessage,
+    DRAINED, JudgedRun, MAX_NEWS, MAX_WANTED, NEWS_BYTES, NEWS_WAIT, RUN_IS_OVER, RemoteEnding,
+    RemoteLease, RemoteNews, Share, WorkMessage,
 };
 use flotilla_messages::ticket::Ticket;
 use flotilla_messages::{Fingerprint, Outcome, TestCase, TestName};
@@ -47,9 +47,9 @@ pub enum Input {
     Surveyed(Vec<Digest>),
     /// The survey has found an empty store.
     LacksAll,
-    /// After [`Self::LacksAll`], the tree has turned out to have these large files.
+    /// These large files must be requested: the tree has them after [`Self::LacksAll`], or a difference has failed.
     AlsoLacks(Vec<Digest>),
-    /// A pack is stored.
+    /// A pack, or a piece of a difference, is stored.
     Stored {
         /// Number of wanted blobs still to come.
         left: usize,
@@ -117,6 +117,8 @@ pub enum Effect {
     Survey,
     /// Store this pack, provided that all its blobs were requested.
     Store(Pack),
+    /// Store this piece of a difference, provided that its blob was requested.
+    Patch(DifferencePiece),
     /// Fetch blobs from another peer.
     Fetch {
         /// The digests of the blobs.
@@ -386,6 +388,11 @@ impl Session {
                 self.until = None;
                 effects.push(Effect::Store(pack));
             }
+            (WorkMessage::Difference(piece), SessionState::Receiving) => {
+                self.storing += 1;
+                self.until = None;
+                effects.push(Effect::Patch(piece));
+            }
             (
                 WorkMessage::Elsewhere {
                     blobs,
@@ -414,7 +421,7 @@ impl Session {
             }
             // A peer that fetches says so in its first message, which the handler answers.
             (WorkMessage::Fetch { .. }, _) => self.refuse(NO_TICKET.into(), effects),
-            (WorkMessage::Pack(_), _) => {
+            (WorkMessage::Pack(_) | WorkMessage::Difference(_), _) => {
                 self.refuse("blobs that were not requested".into(), effects);
             }
             (WorkMessage::Assign(leases), SessionState::Working) => {
@@ -426,11 +433,12 @@ impl Session {
             (WorkMessage::Assign(_) | WorkMessage::Withdraw(_), _) => {
                 self.refuse("leases before this machine was ready".into(), effects);
             }
-            (WorkMessage::Done, _) => self.close("done".into(), effects),
+            (WorkMessage::Done, _) => self.close(RUN_IS_OVER.into(), effects),
             (
                 WorkMessage::Queue { .. }
                 | WorkMessage::Want(_)
                 | WorkMessage::WantAll
+                | WorkMessage::Bases(_)
                 | WorkMessage::Ready { .. }
                 | WorkMessage::News(_)
                 | WorkMessage::JobDied { .. }

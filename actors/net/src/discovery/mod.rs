@@ -126,11 +126,6 @@ pub enum Notice {
     Failed,
 }
 
-/// From now on, announcements are also sent to this UDP address by unicast.
-#[derive(Clone, Copy, Debug, Message)]
-#[rtype(result = "()")]
-pub struct AddStaticPeer(pub SocketAddr);
-
 /// Requests the list of peers.
 #[derive(Clone, Copy, Debug, Message)]
 #[rtype(result = "Census")]
@@ -387,14 +382,6 @@ impl Handler<OwnState> for Discovery {
             self.state = state;
             self.input(Input::OwnChanged, context);
         }
-    }
-}
-
-impl Handler<AddStaticPeer> for Discovery {
-    type Result = ();
-
-    fn handle(&mut self, AddStaticPeer(address): AddStaticPeer, context: &mut Self::Context) {
-        self.input(Input::AddStaticPeer(address), context);
     }
 }
 

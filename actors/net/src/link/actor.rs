@@ -15,6 +15,7 @@ use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::wire::{Codec, EncodeError, Greeting, Hello, Limits, Packet, Refused};
 use flotilla_runtime::{CoreActor, Timed, Timer, has_runtime, reactor_now};
 use serde::Serialize;
+use tokio::sync::oneshot;
 
 use super::connect::{Secured, Securing, dialled};
 use super::core::{Allowance, Effect, Input, LinkCore, Timing};
@@ -183,6 +184,8 @@ pub struct Link<M: WireMessage> {
     place: Option<Rc<Place>>,
     owner: Recipient<LinkNews<M>>,
     owner_knows: bool,
+    /// Somebody besides the owner who is told the end.
+    pub(super) witness: Option<oneshot::Sender<End>>,
     /// The message on its way from the reader through the core to the owner.
     arriving: Option<M>,
     timer: Timer,
@@ -240,6 +243,7 @@ impl<M: WireMessage> Link<M> {
             place,
             owner,
             owner_knows: matches!(id, LinkId::Dialled(_)),
+            witness: None,
             arriving: None,
             timer: Timer::default(),
             effects: Vec::new(),
@@ -381,6 +385,10 @@ impl<M: WireMessage> Link<M> {
                 }
             }
             _ => log::log!(self.level(), "{} ended: {end}", self.shown()),
+        }
+        if let Some(witness) = self.witness.take() {
+            // The witness may have stopped waiting.
+            let _ = witness.send(end.clone());
         }
         if self.owner_knows {
             self.emit(LinkEvent::Ended(end));

@@ -15,7 +15,7 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, BufReader};
 use tokio::net::TcpStream;
 use tokio_rustls::{LazyConfigAcceptor, TlsConnector, TlsStream};
 
-use super::end::End;
+use super::end::{End, OUR_KEY_UNKNOWN, THEIR_KEY_UNKNOWN};
 use super::gate::Place;
 use super::listen::connect_unix;
 use super::tls::Tls;
@@ -160,11 +160,9 @@ fn describe(error: &io::Error) -> String {
         return CLOSED_UNEXPECTEDLY.into();
     }
     match tls_error(error) {
-        Some(Error::AlertReceived(AlertDescription::UnknownCA)) => {
-            "the peer does not trust our key".into()
-        }
+        Some(Error::AlertReceived(AlertDescription::UnknownCA)) => OUR_KEY_UNKNOWN.into(),
         Some(Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
-            "the peer's key is not trusted".into()
+            THEIR_KEY_UNKNOWN.into()
         }
         Some(Error::InvalidCertificate(CertificateError::BadEncoding)) => {
             "the peer's key is not an Ed25519 key".into()

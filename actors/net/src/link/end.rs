@@ -31,6 +31,11 @@ pub const KEY_NOT_TRUSTED: &str = "key no longer trusted";
 /// The reason in Bye if a daemon shuts down.
 pub const SHUTTING_DOWN: &str = "peerd is shutting down";
 
+/// Why a handshake has failed if the other end did not admit this end's key.
+pub(super) const OUR_KEY_UNKNOWN: &str = "the peer does not trust our key";
+/// Why a handshake has failed if this end did not admit the other end's key.
+pub(super) const THEIR_KEY_UNKNOWN: &str = "the peer's key is not trusted";
+
 /// How a link ended. The text of this error reads well after "link to 10.0.0.7:9992 ended: ". Text from a peer is
 /// escaped in it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -101,6 +106,11 @@ pub fn words_of_peer(otherwise: &str, reason: &str) -> String {
 }
 
 impl End {
+    /// Whether the handshake has failed because one end did not admit the other's key.
+    pub fn is_unknown_key(&self) -> bool {
+        matches!(self, Self::Insecure(why) if why == OUR_KEY_UNKNOWN || why == THEIR_KEY_UNKNOWN)
+    }
+
     /// Whether nothing answered at the address that was dialled. If the peer's datagrams arrive, a firewall may be the
     /// reason.
     pub fn is_no_answer(&self) -> bool {

@@ -115,7 +115,11 @@ impl SecureListener {
         })
     }
 
-    pub(crate) fn address(&self) -> io::Result<SocketAddr> {
+    /// Returns the address of the port.
+    ///
+    /// # Errors
+    /// The error of the system.
+    pub fn address(&self) -> io::Result<SocketAddr> {
         Ok(self.listener.endpoint()?.address())
     }
 

@@ -34,7 +34,7 @@ pub use actor::{
     AllowMessages, ChangeOwner, Close, Established, IsOverdue, Link, LinkEvent, LinkId, LinkNews,
     SendMessage, SendMessageError, Settings, WaitForCapacity,
 };
-pub use connect::ByteStream;
+pub use connect::{ByteStream, Securing};
 pub use connect::{broke, dialled};
 pub use core::{Allowance, Effect, Input, LinkCore, Timing};
 pub use end::{End, KEY_NOT_TRUSTED, SHUTTING_DOWN, Stage, words_of_peer};
@@ -42,7 +42,7 @@ pub use gate::LinkRecords;
 pub use gate::{Occupancy, Quotas, RefusedConnection};
 pub use listen::PrivateSocket;
 pub use listen::{Listening, SecureListener, listen};
-pub use plain::{Duplex, WORKER, begin, find_line, greet};
+pub use plain::{Duplex, Reception, WORKER, begin, find_line, greet, send_away};
 pub use pump::Open;
 pub use pump::WireMessage;
 pub use tls::{Admission, Tls, TlsError};

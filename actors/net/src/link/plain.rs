@@ -1,7 +1,7 @@
 //! Links over streams that are private already, such as the pipes of ssh: no TLS, and no identity at either end.
 //!
 //! A login script may print anything before a worker starts. So the worker sends a line with [`WORKER`] first, and the
-//! runner answers with one byte when it wants the link to begin.
+//! runner answers with one byte when it wants the link to begin, or with a line that sends the worker away.
 
 use std::any::Any;
 use std::io;
@@ -10,22 +10,27 @@ use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
 use actix::{Actor, Addr, Recipient};
+use flotilla_messages::untrusted::{LONG, untrusted_text};
 use tokio::io::{
     AsyncBufRead, AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf,
 };
+use tokio::sync::oneshot;
 
 use super::actor::{Link, LinkId, LinkNews, Settings};
 use super::connect::{ByteStream, Secured};
+use super::end::End;
 use super::pump::WireMessage;
 use super::tls::Admission;
 use crate::Endpoint;
 use crate::trust::TrustedKeys;
 use crate::trust::identity::Identity;
 
-/// The first word of a worker's greeting. The number of its pilot follows, or 0.
+/// The first word of a worker's greeting. A worker that joins adds its id, and the name of its machine.
 pub const WORKER: &str = "flotilla-worker";
-/// The runner's answer.
+/// The runner's answer if the link begins.
 const BEGIN: u8 = b'\n';
+/// The runner's answer if it does not need the worker. The reason follows, up to the end of the stream.
+const LEAVE: u8 = b'!';
 /// The maximum number of bytes that are skipped before a line of ours.
 const MAX_NOISE: u64 = 1 << 20;
 
@@ -37,6 +42,30 @@ impl<M: WireMessage> Link<M> {
         settings: Rc<Settings>,
         owner: Recipient<LinkNews<M>>,
     ) -> Addr<Self> {
+        Self::plain(id, stream, settings, owner).start()
+    }
+
+    /// Runs a link as [`over`](Self::over) does, and returns how it has ended, whoever owns it by then. `None` means
+    /// that the link's actor has died.
+    pub async fn run_over(
+        id: u64,
+        stream: Box<dyn ByteStream>,
+        settings: Rc<Settings>,
+        owner: Recipient<LinkNews<M>>,
+    ) -> Option<End> {
+        let (witness, end) = oneshot::channel();
+        let mut link = Self::plain(id, stream, settings, owner);
+        link.witness = Some(witness);
+        link.start();
+        end.await.ok()
+    }
+
+    fn plain(
+        id: u64,
+        stream: Box<dyn ByteStream>,
+        settings: Rc<Settings>,
+        owner: Recipient<LinkNews<M>>,
+    ) -> Self {
         let anybody = Identity::anonymous();
         let secured = Secured {
             stream,
@@ -55,23 +84,47 @@ impl<M: WireMessage> Link<M> {
             None,
             owner,
         )
-        .start()
     }
 }
 
-/// The worker's side of the greeting. Waits for as long as the runner does not need the worker.
+/// What a runner answers to a worker's greeting.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Reception {
+    /// The link begins.
+    Begin,
+    /// The runner does not need the worker, for this reason.
+    Leave(String),
+}
+
+/// The worker's side of the greeting, which ends with these words. Waits until the runner answers.
 ///
 /// # Errors
 /// The stream has ended or failed.
-pub async fn greet(stream: &mut (impl ByteStream + ?Sized), pilot: u32) -> io::Result<()> {
+pub async fn greet(stream: &mut (impl ByteStream + ?Sized), words: &str) -> io::Result<Reception> {
     stream
-        .write_all(format!("\n{WORKER} {pilot}\n").as_bytes())
+        .write_all(format!("\n{WORKER} {words}\n").as_bytes())
         .await?;
     stream.flush().await?;
     match stream.read_u8().await? {
-        BEGIN => Ok(()),
+        BEGIN => Ok(Reception::Begin),
+        LEAVE => {
+            let mut reason = Vec::new();
+            // What has arrived of the reason will do.
+            let _ = stream.take(MAX_NOISE).read_to_end(&mut reason).await;
+            Ok(Reception::Leave(untrusted_text(reason, LONG)))
+        }
         _ => Err(io::Error::other("the other end is not a runner")),
     }
+}
+
+/// The runner's answer to the greeting of a worker that it does not need.
+///
+/// # Errors
+/// The stream has failed.
+pub async fn send_away(stream: &mut (impl ByteStream + ?Sized), reason: &str) -> io::Result<()> {
+    stream.write_all(&[LEAVE]).await?;
+    stream.write_all(reason.as_bytes()).await?;
+    stream.shutdown().await
 }
 
 /// The runner's answer to the greeting.

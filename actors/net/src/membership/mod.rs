@@ -94,8 +94,6 @@ pub enum Input {
     Link(LinkFeedback),
     /// What this machine announces about itself has changed.
     OwnChanged,
-    /// Announcements are sent to this address by unicast from now on, too.
-    AddStaticPeer(SocketAddr),
     /// Only time has passed; see [`MembershipCore::deadline`].
     Tick,
     /// This machine leaves the network.
@@ -239,12 +237,6 @@ impl MembershipCore {
             } => self.heard(now, &datagram, from, way, effects),
             Input::Link(feedback) => self.feedback(now, feedback),
             Input::OwnChanged => self.announce_soon(now),
-            Input::AddStaticPeer(address) => {
-                if !self.settings.static_peers.contains(&address) {
-                    self.settings.static_peers.push(address);
-                }
-                self.announce_soon(now);
-            }
             Input::Tick => {}
             Input::Stop => self.leave(now, effects),
         }

@@ -134,6 +134,7 @@ fn run_with(manner: Manner) -> (Summary, Vec<EventKind>) {
         let orders = peer.recipient();
         scheduler.do_send(Join {
             executor: BOB,
+            lacks: Vec::new(),
             place,
             credit: 8,
             slots: None,
@@ -149,6 +150,7 @@ fn run_with(manner: Manner) -> (Summary, Vec<EventKind>) {
         let orders = pool.start().recipient();
         scheduler.do_send(Join {
             executor: HERE,
+            lacks: Vec::new(),
             place,
             credit,
             slots: None,
@@ -270,6 +272,7 @@ fn tests_that_this_machine_cannot_run_get_no_verdict() {
         let orders = Helpless(scheduler.clone().recipient()).start().recipient();
         scheduler.do_send(Join {
             executor: HERE,
+            lacks: Vec::new(),
             place: Place::Local,
             credit: 2,
             slots: None,

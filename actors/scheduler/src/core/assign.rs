@@ -245,7 +245,7 @@ impl SchedulerCore {
         }
         // An urgent test passes those that wait at the executor, so a likely failure must be urgent too.
         let is_early = self.table.priority(index).is_some();
-        let urgent = is_early || (!constraint.is_unconstrained() && !self.table.keeps_order());
+        let urgent = is_early || (constraint.excludes_others() && !self.table.keeps_order());
         let order = Lease {
             id: lease,
             test,

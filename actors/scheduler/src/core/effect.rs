@@ -25,6 +25,8 @@ pub enum Input {
         slots: Option<usize>,
         /// Maximum number of HEAVY tests among these; 0 counts as 1.
         max_heavy: usize,
+        /// The [builds](Entry::build) that it cannot run. See [`by_build`](crate::SchedulerOptions::by_build).
+        lacks: Vec<u32>,
     },
     /// The speed in earlier runs of an executor that has joined.
     Rated {

@@ -55,10 +55,15 @@ impl SchedulerCore {
             && self.work_left()
             && let Some(reason) = self.last_lost.take()
         {
-            self.ending.begin(now, false);
-            effects.push(Effect::event(EventKind::Stopping(StopReason::Broken)));
-            effects.push(Effect::Stuck { reason });
+            self.break_off(now, reason, effects);
         }
+    }
+
+    /// Ends a run whose remaining tests no executor can run.
+    pub(super) fn break_off(&mut self, now: Instant, reason: String, effects: &mut Vec<Effect>) {
+        self.ending.begin(now, false);
+        effects.push(Effect::event(EventKind::Stopping(StopReason::Broken)));
+        effects.push(Effect::Stuck { reason });
     }
 
     fn work_left(&self) -> bool {

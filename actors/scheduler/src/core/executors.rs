@@ -144,6 +144,8 @@ pub(super) struct Executor {
     pub(super) place: Place,
     pub(super) credit: usize,
     pub(super) max_heavy: usize,
+    /// The builds that it cannot run.
+    pub(super) lacks: Vec<u32>,
     /// True if the executor has been silent for some seconds.
     pub(super) suspected: bool,
     /// True if too many of its unexpected results are unconfirmed.
@@ -191,6 +193,7 @@ impl Executor {
             place,
             credit,
             max_heavy: max_heavy.max(1),
+            lacks: Vec::new(),
             suspected: false,
             in_doubt: false,
             isolated: false,
@@ -240,6 +243,14 @@ impl Executor {
         (!constraint.heavy || self.heavy < self.max_heavy)
             && (!constraint.serial || self.serial == 0 || self.isolates_serial)
             && constraint.group.is_none_or(|group| leases.is_free(group))
+            && self.fits(constraint)
+    }
+
+    /// Whether the executor can run the build of a test with this constraint.
+    pub(super) fn fits(&self, constraint: Constraint) -> bool {
+        constraint
+            .build
+            .is_none_or(|build| !self.lacks.contains(&build))
     }
 
     /// Whether the executor could start a test at once.
@@ -380,6 +391,7 @@ mod tests {
     use super::*;
 
     const FREE: Constraint = Constraint {
+        build: None,
         heavy: false,
         serial: false,
         group: None,

@@ -20,6 +20,8 @@ pub(super) struct Table {
     flags: Vec<u8>,
     /// The groups of the tests that have one.
     groups: BTreeMap<Index, TestGroup>,
+    /// The build of each test, if executors differ in the builds that they can run.
+    builds: Option<Vec<u32>>,
     /// The tests that are serial.
     serial: BTreeSet<Index>,
     /// Tests that were leased and put back, except those with a constraint.
@@ -51,6 +53,7 @@ impl Table {
             ids: Vec::new(),
             flags: Vec::new(),
             groups: BTreeMap::new(),
+            builds: None,
             serial: BTreeSet::new(),
             again: VecDeque::new(),
             constrained: BTreeMap::new(),
@@ -63,6 +66,11 @@ impl Table {
             done: 0,
             in_order,
         }
+    }
+
+    /// Gives the tests of each build queues of their own. The table must be empty.
+    pub(super) fn separate_builds(&mut self) {
+        self.builds = Some(Vec::new());
     }
 
     /// Adds a test that was found, with its expected duration, and queues it.
@@ -82,6 +90,9 @@ impl Table {
         if let Some(group) = entry.group {
             self.groups.insert(index, group);
         }
+        if let Some(builds) = &mut self.builds {
+            builds.push(entry.build);
+        }
         if entry.serial {
             self.serial.insert(index);
         }
@@ -90,7 +101,9 @@ impl Table {
         }
         self.waiting += 1;
         let constraint = self.constraint(index);
-        if constraint.serial && entry.priority.is_none() {
+        let is_sorted =
+            constraint.serial || (constraint.build.is_some() && !constraint.excludes_others());
+        if is_sorted && entry.priority.is_none() {
             // Longest first, behind those with a priority: many of them may run side by side.
             let flags = &self.flags;
             let priorities = &self.priorities;
@@ -257,6 +270,10 @@ impl Table {
             heavy: self.flag(index, HEAVY),
             serial: self.serial.contains(&index),
             group: self.groups.get(&index).copied(),
+            build: self
+                .builds
+                .as_ref()
+                .and_then(|builds| builds.get(index as usize).copied()),
         }
     }
 
@@ -318,6 +335,8 @@ pub(super) struct Constraint {
     pub(super) heavy: bool,
     pub(super) serial: bool,
     pub(super) group: Option<TestGroup>,
+    /// The test's build, if not every executor can run all builds.
+    pub(super) build: Option<u32>,
 }
 
 impl Constraint {
@@ -326,7 +345,12 @@ impl Constraint {
         self.heavy || self.serial
     }
 
-    /// Whether the test may run beside any others.
+    /// Whether some other tests cannot run while this one does.
+    pub(super) fn excludes_others(self) -> bool {
+        self.runs_singly() || self.group.is_some()
+    }
+
+    /// Whether the test may run beside any others, on any executor.
     pub(super) fn is_unconstrained(self) -> bool {
         self == Self::default()
     }

@@ -115,6 +115,35 @@ impl SchedulerCore {
             && peers.all(|(peer, _)| self.refusals.has(index, peer))
     }
 
+    fn is_any_peer_awaited(&self, now: Instant) -> bool {
+        let present = self.executors.len() - self.executors.local().count();
+        self.absences.is_any_awaited(now, present)
+    }
+
+    /// Ends a run without local slots once all that is left are tests of builds that fit none of its peers.
+    pub(super) fn notice_unfit(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        if !self.all_found || self.leases.live() > 0 || self.executors.has_local() {
+            return;
+        }
+        let peers = || {
+            self.executors
+                .iter()
+                .map(|(_, it)| it)
+                .filter(|it| !it.is_local())
+        };
+        // A peer that has credit and no test has been offered all that waits.
+        let are_idle = peers().all(|peer| peer.has_credit() && !peer.lacks.is_empty());
+        if !are_idle || peers().next().is_none() || self.is_any_peer_awaited(now) {
+            return;
+        }
+        let is_unfit = |constraint| !peers().any(|peer| peer.fits(constraint));
+        if self.table.has_constrained(is_unfit) || self.reruns.waiting() > 0 {
+            let reason =
+                "the remaining tests are of a build for another platform than those of the peers";
+            self.break_off(now, reason.into(), effects);
+        }
+    }
+
     /// Gives up the tests that all peers were unable to run, once nothing else is left and no other peer is awaited.
     pub(super) fn give_up_refused(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         let busy = !self.all_found
@@ -124,9 +153,7 @@ impl SchedulerCore {
         if busy || self.executors.is_empty() {
             return;
         }
-        let is_awaited = self
-            .absences
-            .is_any_awaited(now, self.executors.len() - self.executors.local().count());
+        let is_awaited = self.is_any_peer_awaited(now);
         for index in std::mem::take(&mut self.refusals.waiting) {
             if self.give_up_suspect(index, effects) {
                 continue;

@@ -337,6 +337,22 @@ impl BlobStore {
         Ok(())
     }
 
+    /// Stores a blob whose content the caller has verified, unless it is in the store.
+    ///
+    /// # Errors
+    /// There is no room, or the system refuses.
+    pub fn put_verified(&mut self, digest: Digest, bytes: &[u8]) -> Result<(), BlobError> {
+        if self.ledger.home(&digest).is_some() {
+            return Ok(());
+        }
+        self.keep_blob(PackPart {
+            digest,
+            total: bytes.len() as u64,
+            offset: 0,
+            bytes,
+        })
+    }
+
     /// Writes a pack. All its parts must be complete, new and verified.
     fn keep_pack(&mut self, pack: &Pack, unpacked: &Unpacked) -> Result<(), BlobError> {
         let (name, bytes) = pack_file(pack, unpacked);

@@ -138,10 +138,14 @@ pub fn survey(engines: &[PathBuf], environment: &[PathBuf]) -> Result<Survey, Su
     Ok(found)
 }
 
-/// Whether this machine may run programs for an architecture: its own, or the 32-bit one before it.
+/// Whether this machine may run programs for an architecture.
 pub fn runs_here(arch: &str) -> bool {
-    let own = std::env::consts::ARCH;
-    arch == own || matches!((arch, own), ("x86", "x86_64") | ("arm", "aarch64"))
+    runs_on(arch, std::env::consts::ARCH)
+}
+
+/// Whether programs for `arch` may run on a `machine`: they are for its own architecture, or the 32-bit one before it.
+pub fn runs_on(arch: &str, machine: &str) -> bool {
+    arch == machine || matches!((arch, machine), ("x86", "x86_64") | ("arm", "aarch64"))
 }
 
 /// Whether a library lies directly in one of these directories, and is therefore sent with their other files.

@@ -6,6 +6,7 @@
 //!
 //! Everything here blocks, on the disk and on all cores, and must not be called on the thread of an arbiter.
 
+mod bases;
 mod file;
 mod packs;
 mod stat_cache;
@@ -23,6 +24,7 @@ use flotilla_messages::inputs::{Digest, DirectoryError, NameError, PackError};
 use flotilla_os::files::FileStamp;
 use flotilla_os::{PathExt, ReadRoot};
 
+pub use self::bases::Bases;
 pub use self::packs::Packs;
 pub use self::stat_cache::{SaveError, StatCache};
 use self::stat_cache::{StatRecord, today};

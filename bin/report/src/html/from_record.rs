@@ -10,6 +10,7 @@ use crate::conformance::Scorer;
 use crate::context::Context;
 use crate::diff::{ChangedTest, Difference, NamedTest, Results, Seen};
 use crate::format::{clause, time};
+use crate::matrix::Matrix;
 use crate::record::{RecordError, RecordStore, RunReader, RunRef, RunState, os_string};
 use crate::timeline::{Timeline, trace};
 
@@ -29,7 +30,13 @@ pub fn page_of(
     let labels = Box::new(move |test| cases.labels(test));
     let scorer = Scorer::from_record(reader.info(), labels);
     let mut report = HtmlReport::new(Context::from_record(&reader), timeline(&reader), scorer);
-    let results = Results::from_watched_run(&mut reader, &mut |event| report.event(event))?;
+    let mut matrix = Matrix::new(&reader.info().matrix);
+    let results = Results::from_watched_run(&mut reader, &mut |event| {
+        report.event(event);
+        if let Some(matrix) = &mut matrix {
+            matrix.note(event);
+        }
+    })?;
     warn_if_unfinished(&reader);
     let changes = match against {
         Some(earlier) => Some(changes(earlier, &results)?),
@@ -50,6 +57,7 @@ pub fn page_of(
         facts: facts(&reader),
         state: reader.state(),
         changes,
+        matrix,
     };
     // A log that was played has an end, if only one that says that it has none.
     Ok(report.file(&*reader.cases(), about).unwrap_or_default())

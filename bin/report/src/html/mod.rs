@@ -25,6 +25,7 @@ use sha2::{Digest, Sha256};
 use crate::conformance::{Score, Scorer, Scores, directories, editions, features};
 use crate::context::Context;
 use crate::format::{counted, sentence};
+use crate::matrix::{Cell, Matrix};
 use crate::printable::{on_one_line, printable};
 use crate::record::RunState;
 use crate::timeline::{Span, Timeline, Track, TrackMark};
@@ -52,6 +53,8 @@ pub struct AboutRun {
     pub state: RunState,
     /// The differences from an earlier run.
     pub changes: Option<PageChanges>,
+    /// The verdicts by configuration, if the run has several.
+    pub matrix: Option<Matrix>,
 }
 
 /// A reporter that collects what the page shows.
@@ -128,6 +131,9 @@ impl HtmlReport {
             "conformance": self.scorer.as_ref().and_then(|scorer| conformance(scorer.scores())),
             "changes": about.changes.map(|changes| rows.changes(&changes)),
         });
+        if let Some(matrix) = &about.matrix {
+            data["matrix"] = rows.matrix(matrix);
+        }
         data["machines"] = tracks.iter().map(|track| rows.machine(track)).collect();
         data["tests"] = json!(rows.tests);
         data["texts"] = rows.texts.into();
@@ -492,12 +498,7 @@ impl PageRows {
         rows.text("");
         tests.sort_by(|one, other| one.name.cmp(&other.name));
         for test in tests {
-            let variation = if test.name.omits_variant() {
-                String::new()
-            } else {
-                test.name.variation()
-            };
-            let name = rows.name(&test.name.path(), &variation);
+            let name = rows.name(&test.name.path(), &printed_variation(&test.name));
             let index = rows.add(name, [test.category, test.verdict, &test.message]);
             rows.by_id.extend(test.id.map(|id| (id, index)));
         }
@@ -528,6 +529,21 @@ impl PageRows {
             Some([test, pause, end - start, verdict, queued, transfer])
         };
         spans.iter().filter_map(row).collect()
+    }
+
+    /// Returns the data of a matrix. A row has the variation without a label, and then the test of each configuration.
+    pub fn matrix(&mut self, matrix: &Matrix) -> Value {
+        let mut groups = Vec::new();
+        for group in matrix.groups() {
+            let mut rows = Vec::new();
+            for (name, cells) in group.rows {
+                let variation = self.text(&printed_variation(name));
+                let index = |cell: &Option<Cell>| self.by_id.get(&cell.as_ref()?.test);
+                rows.push(json!([variation, Vec::from_iter(cells.iter().map(index))]));
+            }
+            groups.push(json!({"title": group.title, "rows": rows}));
+        }
+        json!({"columns": matrix.columns(), "groups": groups})
     }
 
     /// Returns the data of differences. Tests that only the earlier run has get rows without a category.
@@ -576,6 +592,15 @@ impl PageRows {
         self.by_text.insert(text.to_owned(), self.texts.len());
         self.texts.push(shown(text));
         self.texts.len() - 1
+    }
+}
+
+/// Returns what the printed name of a test has in brackets.
+fn printed_variation(name: &TestName) -> String {
+    if name.omits_variant() {
+        String::new()
+    } else {
+        name.variation()
     }
 }
 

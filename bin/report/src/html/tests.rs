@@ -33,6 +33,7 @@ fn the_data_of_a_page() {
     let title = "run 1".into();
     let state = RunState::Finished;
     let about = AboutRun {
+        matrix: None,
         title,
         project: String::new(),
         since: [].into(),

@@ -7,10 +7,11 @@ use flotilla_messages::{RunStats, TestName};
 
 use super::RecordError;
 use super::form::run::{EndForm, StartForm};
-use super::form::{CountsForm, EventLine, LineBody, TestKey, micros};
+use super::form::{CountsForm, EventLine, LineBody, TestForm, TestKey, micros};
 use super::lines::LogCost;
 use super::reader::{RunReader, RunState};
 use super::store::RecordStore;
+use crate::format::clause;
 
 /// Adds a copy of a log to a store, and returns its number there.
 ///
@@ -32,12 +33,38 @@ pub fn import(store: &RecordStore, reader: &mut RunReader) -> Result<u64, Record
 
 /// Adds one run with the tests of all parts to a store, as if they had started together. Returns its number.
 ///
+/// The parts with one label are the shards of one configuration. If there are several labels, the result is a matrix.
+///
 /// # Errors
 /// A log is damaged or has no end, the parts do not make up one run, or the store cannot be written.
 pub fn merge(store: &RecordStore, mut parts: Vec<RunReader>) -> Result<u64, RecordError> {
-    check_shards(&parts)?;
-    check_alike(&parts)?;
+    if let Some(part) = parts.iter().find(|part| !part.info().matrix.is_empty()) {
+        let name = part.name();
+        return Err(RecordError::Merge(format!(
+            "{name} is a matrix already: name its parts instead"
+        )));
+    }
+    let labels = labels(&parts);
+    let mut matrix: Vec<String> = Vec::new();
+    for label in &labels {
+        if !matrix.contains(label) {
+            matrix.push(label.clone());
+        }
+    }
+    same(&Vec::from_iter(&parts), "commits", &|part| {
+        part.info().commit.clone()
+    })?;
+    for label in &matrix {
+        let own = parts
+            .iter()
+            .zip(&labels)
+            .filter(|(_, of_part)| *of_part == label);
+        let own: Vec<&RunReader> = own.map(|(part, _)| part).collect();
+        check_shards(&own, (matrix.len() > 1).then_some(label))?;
+        check_alike(&own)?;
+    }
     let mut merger = Merger {
+        labels: if matrix.len() > 1 { labels } else { Vec::new() },
         started_us: parts
             .iter()
             .map(|part| micros(part.started()))
@@ -56,6 +83,14 @@ pub fn merge(store: &RecordStore, mut parts: Vec<RunReader>) -> Result<u64, Reco
         }
         merger.heads.push(next_of_whole(part)?);
     }
+    if let Some(start) = &mut merger.start
+        && matrix.len() > 1
+    {
+        // The history must not take the results of all for those of the first part's configuration.
+        start.run.configuration = matrix.join(" | ");
+        start.run.label = None;
+        start.run.matrix = matrix;
+    }
     merger.parts = parts;
     let merged = add(store, &mut || merger.next_line());
     // Only the end of a log shows that its run goes on or was killed, which explains more than any other mismatch.
@@ -72,6 +107,27 @@ pub fn merge(store: &RecordStore, mut parts: Vec<RunReader>) -> Result<u64, Reco
             .unwrap_or(error),
         error => error,
     })
+}
+
+/// Returns the label of each part: that of `--label`, or else its platform and its build.
+fn labels(parts: &[RunReader]) -> Vec<String> {
+    let own_label = |part: &RunReader| {
+        let info = part.info();
+        let is_known = !info.configuration.is_empty();
+        let default = is_known.then(|| format!("{} {}", info.platform, info.configuration));
+        info.label.clone().or(default)
+    };
+    let mut labels = Vec::new();
+    for part in parts {
+        // A run that could not begin does not know its build. It counts as a part of one that may have been meant.
+        let platform = &part.info().platform;
+        let mut alike = parts
+            .iter()
+            .filter(|other| other.info().platform == *platform);
+        let label = own_label(part).or_else(|| alike.find_map(own_label));
+        labels.push(label.unwrap_or_else(|| platform.clone()));
+    }
+    labels
 }
 
 /// Makes a record of all lines, or none.
@@ -127,6 +183,8 @@ fn check_whole(reader: &mut RunReader) -> Result<(), RecordError> {
 #[derive(Default)]
 struct Merger {
     parts: Vec<RunReader>,
+    /// In a matrix, the label of each part; otherwise empty.
+    labels: Vec<String>,
     /// The next line of each part.
     heads: Vec<Option<EventLine>>,
     /// The counts of each part so far.
@@ -221,6 +279,9 @@ impl Merger {
 
     /// Returns what becomes of a part's line.
     fn adopt(&mut self, part: usize, mut body: LineBody) -> Result<Option<LineBody>, RecordError> {
+        if let Some(label) = self.labels.get(part) {
+            add_label(&mut body, label);
+        }
         match &mut body {
             LineBody::TestPlaced(form) => self.renumber(part, &mut form.key),
             LineBody::TestStarted(form) => self.renumber(part, &mut form.key),
@@ -276,7 +337,7 @@ impl Merger {
         let first = self.parts[part.min(other)].name();
         let second = self.parts[part.max(other)].name();
         Err(RecordError::Merge(format!(
-            "{test} is in both {first} and {second}"
+            "{test} is in both {first} and {second}; to compare the two, give each run its own --label"
         )))
     }
 
@@ -305,8 +366,32 @@ impl Merger {
     }
 }
 
-/// Fails unless all shards are there: some of them would pass for the whole run.
-fn check_shards(parts: &[RunReader]) -> Result<(), RecordError> {
+/// Tells the tests of a line apart from those of other configurations, as a run of several builds does.
+fn add_label(body: &mut LineBody, label: &str) {
+    let add = |test: &mut TestForm| {
+        test.detail = Some(match test.detail.take() {
+            Some(detail) => format!("{detail}, {label}"),
+            None => label.to_owned(),
+        });
+    };
+    match body {
+        LineBody::TestPlaced(form) => add(&mut form.test),
+        LineBody::TestStarted(form) => add(&mut form.test),
+        LineBody::TestSlow(form) => add(&mut form.test),
+        LineBody::TestSkipped(form) => add(&mut form.test),
+        LineBody::TestNotRun(form) => add(&mut form.test),
+        LineBody::TestRerun(form) | LineBody::TestFinished(form) => {
+            add(&mut form.test);
+            for attempt in form.earlier.iter_mut().chain(form.refuted.as_deref_mut()) {
+                add(&mut attempt.test);
+            }
+        }
+        _ => {}
+    }
+}
+
+/// Fails unless all shards are there: some of them would pass for the whole run. A matrix names the `label`.
+fn check_shards(parts: &[&RunReader], label: Option<&String>) -> Result<(), RecordError> {
     let shards = parts.iter().filter_map(|part| part.info().shard.as_ref());
     let shards: BTreeSet<(u32, u32)> = shards.map(|shard| (shard.count, shard.number)).collect();
     let mut all = shards
@@ -320,44 +405,54 @@ fn check_shards(parts: &[RunReader]) -> Result<(), RecordError> {
     let hint = unstarted
         .map(|part| format!("; {} ended before its first test", part.name()))
         .unwrap_or_default();
+    let whose = clause(
+        " for '",
+        label.map(|label| untrusted_text(label, SHORT)),
+        "'",
+    );
     Err(RecordError::Merge(format!(
-        "shard {number} of {count} is missing{hint}"
+        "shard {number} of {count} is missing{whose}{hint}"
     )))
 }
 
-/// Fails unless the parts tested the same thing: the result is labelled like the first one.
-fn check_alike(parts: &[RunReader]) -> Result<(), RecordError> {
-    let same = |what: &str, of: &dyn Fn(&RunReader) -> Option<String>| {
-        // A run that could not begin has neither a configuration nor variants.
-        let mut known = parts
-            .iter()
-            .filter_map(|part| Some((part.name(), of(part).filter(|text| !text.is_empty())?)));
-        let Some((first, wanted)) = known.next() else {
-            return Ok(());
-        };
-        let Some((other, found)) = known.find(|(_, found)| *found != wanted) else {
-            return Ok(());
-        };
-        let [wanted, found] = [wanted, found].map(|text| untrusted_text(text, SHORT));
-        Err(RecordError::Merge(format!(
-            "the {what} differ: '{wanted}' in {first}, '{found}' in {other}"
-        )))
-    };
-    same("commits", &|part| part.info().commit.clone())?;
-    same("configurations", &|part| {
+/// Fails unless the parts with one label tested the same thing.
+fn check_alike(parts: &[&RunReader]) -> Result<(), RecordError> {
+    same(parts, "configurations of runs with one --label", &|part| {
         Some(part.info().configuration.clone())
     })?;
     // Whole runs may divide the tests or the variants among them; shards divide one list of tests.
-    same("variants", &|part| {
+    same(parts, "variants", &|part| {
         part.info().shard.as_ref()?;
         Some(part.header().builds.first()?.variants.join(","))
     })?;
-    same("selections of tests", &|part| {
+    same(parts, "selections of tests", &|part| {
         part.info().shard.as_ref()?;
         Some(part.info().selection.clone())
     })?;
     // If one checkout lacks a test that belongs to its shard, no shard has run that test.
-    same("tests that the shards have divided", &|part| {
+    same(parts, "tests that the shards have divided", &|part| {
         part.info().shard.as_ref()?.divided.clone()
     })
+}
+
+/// Fails if two parts differ in `what`, as far as `of` knows it.
+fn same(
+    parts: &[&RunReader],
+    what: &str,
+    of: &dyn Fn(&RunReader) -> Option<String>,
+) -> Result<(), RecordError> {
+    // A run that could not begin has neither a configuration nor variants.
+    let mut known = parts
+        .iter()
+        .filter_map(|part| Some((part.name(), of(part).filter(|text| !text.is_empty())?)));
+    let Some((first, wanted)) = known.next() else {
+        return Ok(());
+    };
+    let Some((other, found)) = known.find(|(_, found)| *found != wanted) else {
+        return Ok(());
+    };
+    let [wanted, found] = [wanted, found].map(|text| untrusted_text(text, SHORT));
+    Err(RecordError::Merge(format!(
+        "the {what} differ: '{wanted}' in {first}, '{found}' in {other}"
+    )))
 }

@@ -1,12 +1,17 @@
 //! Turns the settings `[launch]` and `[remote]` into the executors of a run.
 
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use flotilla_cluster::launch::{LaunchOptions, SlurmOptions, SshOptions, WorkerStart};
-use flotilla_cluster::proxy::{Gateway, Reach, Target};
+use flotilla_cluster::launch::{LaunchOptions, Lobby, SlurmOptions, SshOptions, WorkerStart};
+use flotilla_cluster::proxy::{Gateway, Reach, Target, unused_name};
+use flotilla_messages::JOIN_SECRET_VARIABLE;
+use flotilla_net::join::{JoinKeys, JoinSecret, SecretError};
 
-use crate::request::{LaunchTable, NetworkUse, RemoteTable, RemoteUrl, Request, expanded};
+use crate::request::{
+    LaunchTable, Machines, NetworkUse, RemoteTable, RemoteUrl, Request, expanded,
+};
 
 /// Why the settings of ssh, Slurm or Remote Execution cannot be followed.
 #[derive(Debug, thiserror::Error)]
@@ -17,6 +22,12 @@ pub enum ExecutorsError {
     /// There is no directory for the files that the jobs of Slurm read.
     #[error("--slurm needs a directory that the nodes share: set launch.slurm.directory")]
     NoSharedDirectory,
+    /// Workers could not prove that they belong to the run.
+    #[error("--listen: {0}")]
+    Secret(#[from] SecretError),
+    /// The port for workers cannot be opened.
+    #[error("cannot listen at {0} (--listen): {1}")]
+    Listen(SocketAddr, #[source] std::io::Error),
     /// The directory with builds for other platforms is none.
     #[error("launch.worker-binaries: {} is not a directory", .0.display())]
     NoBinaries(PathBuf),
@@ -43,6 +54,8 @@ pub(super) struct Executors {
     pub(super) targets: Vec<Target>,
     /// How the workers are started.
     pub(super) launch: LaunchOptions,
+    /// The address of `--listen`, and the keys of the run.
+    pub(super) listen: Option<(SocketAddr, JoinKeys)>,
     /// The gateway of `--remote`.
     pub(super) gateway: Option<Arc<dyn Gateway>>,
 }
@@ -55,9 +68,12 @@ fn resolved(path: &Path, root: &Path) -> PathBuf {
 }
 
 /// Returns the files that may have credentials and be among the inputs of a tree.
-pub(super) fn credentials(remote: &RemoteTable, root: &Path) -> Vec<PathBuf> {
-    let keys = [&remote.key, &remote.certificate].into_iter().flatten();
-    keys.map(|path| resolved(path, root))
+pub(super) fn credentials(machines: &Machines, root: &Path) -> Vec<PathBuf> {
+    let Machines { remote, launch, .. } = machines;
+    let keys = [&remote.key, &remote.certificate, &launch.join.secret_file];
+    keys.into_iter()
+        .flatten()
+        .map(|path| resolved(path, root))
         .chain([root.join("runner.toml")])
         .collect()
 }
@@ -80,6 +96,7 @@ impl Executors {
             worker_binaries,
             ssh,
             slurm,
+            join,
         } = machines.launch.clone();
         let path = |path: &Path| resolved(path, root);
         let mut all = Self::default();
@@ -125,6 +142,12 @@ impl Executors {
                 store: slurm.store,
             });
         }
+        if let Some(address) = join.listen {
+            let file = join.secret_file.as_deref().map(path);
+            let variable = request.environment.variable(JOIN_SECRET_VARIABLE);
+            let secret = JoinSecret::find(file.as_deref(), variable)?;
+            all.listen = Some((address.value, secret.keys(&join.id.unwrap_or_default())?));
+        }
         all.launch.program = program.into();
         all.launch.ssh = SshOptions {
             program: ssh.program,
@@ -150,13 +173,23 @@ impl Executors {
         Ok(all)
     }
 
+    /// Whether there are none, and none can join.
+    pub(super) fn is_empty(&self) -> bool {
+        self.targets.is_empty() && self.listen.is_none()
+    }
+
+    /// Opens the port of `--listen`, if there is one.
+    pub(super) fn open_lobby(&mut self) -> Result<(), ExecutorsError> {
+        if let Some((address, keys)) = &self.listen {
+            let lobby = Lobby::open(keys, Some(*address));
+            self.launch.lobby =
+                Some(lobby.map_err(|error| ExecutorsError::Listen(*address, error))?);
+        }
+        Ok(())
+    }
+
     fn add(&mut self, name: &str, reach: Reach) {
-        let mut names = [name.to_owned()]
-            .into_iter()
-            .chain((2..).map(|number| format!("{name} ({number})")));
-        let name = names
-            .find(|name| self.targets.iter().all(|other| other.name != *name))
-            .unwrap_or_default();
+        let name = unused_name(name, self.targets.iter());
         self.targets.push(Target {
             name,
             reach,

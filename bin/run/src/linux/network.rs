@@ -1,6 +1,7 @@
 //! Finds the peers that can run tests of this run, or the reason why none can.
 
 use std::cmp::Reverse;
+use std::env::consts::ARCH;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +10,7 @@ use flotilla_cluster::daemon_client::{
     AskError, Client, ConnectError, DaemonSession, ProgressReporter,
 };
 use flotilla_cluster::peers::PeersOptions;
-use flotilla_cluster::proxy::{PeerNames, Reach, Target};
+use flotilla_cluster::proxy::{PeerNames, Platform, Reach, Target};
 use flotilla_execution::pool::Permits;
 use flotilla_messages::packet::{Elsewhere, Engine, Native};
 use flotilla_messages::port::local::{LinkView, PeerView, Question};
@@ -25,7 +26,7 @@ use flotilla_os::{ReadRoot, unix_seconds};
 use flotilla_report::ReportFiles;
 use flotilla_scheduler::peers::PeerSource;
 use flotilla_scheduler::{ASSUMED_SLOTS, INFRA_RETRIES};
-use flotilla_store::engine::{SurveyError, survey};
+use flotilla_store::engine::{SurveyError, runs_on, survey};
 use flotilla_store::inputs::{Placed, Selection};
 use flotilla_suites::{Bound, Inputs, Outside, Products, RESERVED};
 use tokio::task::JoinHandle;
@@ -45,6 +46,10 @@ const NEEDED_DAEMON_TIMEOUT: Duration = Duration::from_secs(5);
 const DEFAULT_PEER_TIMEOUT: u32 = 120;
 /// The default of `--infra-wait`, in seconds.
 const DEFAULT_INFRA_WAIT: u32 = 60;
+/// That default with `--listen`: the jobs of a service for CI start minutes apart.
+const DEFAULT_WAIT_FOR_WORKERS: u32 = 300;
+/// The file descriptors that a run asks for if any number of workers may join it.
+const DESCRIPTORS_FOR_WORKERS: u64 = 4096;
 /// The most strangers that a run records. Anybody on the network can make up thousands.
 const MAX_STRANGERS: usize = 32;
 
@@ -160,6 +165,14 @@ impl Network {
         })
     }
 
+    /// Opens the port at which workers join, if the run has one. Must be called in an actix `System`.
+    ///
+    /// # Errors
+    /// The address cannot be bound.
+    pub fn listen(&mut self) -> Result<(), ExecutorsError> {
+        self.executors.open_lobby()
+    }
+
     /// Whether results may come from an action cache.
     pub fn uses_cache(&self, machines: &Machines) -> bool {
         let cache = machines.remote.cache;
@@ -209,15 +222,14 @@ impl Network {
         let cache = request.environment.cache_directory.clone();
         let Some(peers) = &mut self.peers else { return };
         let streams = ["/dev/stdout", "/dev/stderr"].map(PathBuf::from);
-        peers
-            .inputs
-            .withheld
-            .extend(files.paths().chain(streams).chain(cache));
-        // The reports of an earlier run were there when the inputs were chosen.
-        peers
-            .inputs
-            .chosen
-            .retain(|place| files.paths().all(|report| report != root.join(place)));
+        for (_, inputs) in &mut peers.platforms {
+            let outputs = files.paths().chain(streams.clone()).chain(cache.clone());
+            inputs.withheld.extend(outputs);
+            // The reports of an earlier run were there when the inputs were chosen.
+            inputs
+                .chosen
+                .retain(|place| files.paths().all(|report| report != root.join(place)));
+        }
     }
 
     /// Returns what connects the scheduler with the peers, if any may be used.
@@ -261,7 +273,7 @@ impl Network {
         if machines.network == NetworkUse::Off {
             return Err(NoPeers::new(PeersError::Off, true));
         }
-        let has_others = !self.executors.targets.is_empty();
+        let has_others = !self.executors.is_empty();
         let (found, is_expected) = match self.find_daemons(needs, has_others).await {
             Ok(found) => found,
             Err(why) if has_others => {
@@ -424,15 +436,19 @@ impl Network {
         mut found: Found,
     ) -> Result<PeersOptions, PeersError> {
         let machines = &needs.request.machines;
-        let inputs = needs.tree.inputs()?;
-        let (engine, libraries) = engine(needs.root, &inputs)?;
-        let selection = selection(needs.root, inputs, libraries, machines)?;
+        let platforms = platforms(needs)?;
         let Executors {
             targets,
             launch,
+            listen,
             gateway,
         } = &self.executors;
         found.targets.splice(..0, targets.iter().cloned());
+        let mut infra_wait = DEFAULT_INFRA_WAIT;
+        if listen.is_some() {
+            allow_open_files(descriptors_for(needs.slots) + DESCRIPTORS_FOR_WORKERS);
+            infra_wait = DEFAULT_WAIT_FOR_WORKERS;
+        }
         // A worker has three pipes instead of a socket.
         let affordable = affordable_peers(needs.slots, found.targets.len() + targets.len())
             .min(found.targets.len());
@@ -443,7 +459,7 @@ impl Network {
                     reason: "the limit of open files allows no more peers".into(),
                 },
             }));
-        let at_once = !machines.peer.is_empty() || !targets.is_empty() || needs.slots == 0;
+        let at_once = !machines.peer.is_empty() || !self.executors.is_empty() || needs.slots == 0;
         let after = machines.network_min_seconds.or(at_once.then_some(0));
         Ok(PeersOptions {
             identity: found.identity,
@@ -453,17 +469,20 @@ impl Network {
             others_join: found.others_join,
             trusted: found.trusted,
             after: after.map(|seconds| Duration::from_secs(seconds.into())),
-            engine,
-            inputs: selection,
+            platforms,
             cache: found.cache,
+            bases: needs
+                .request
+                .environment
+                .cache_directory
+                .as_ref()
+                .map(|dir| dir.join("bases")),
             env: environment::for_peers(needs.request, needs.tree.environment_rules()),
             timeout: Duration::from_secs(
                 machines.peer_timeout.unwrap_or(DEFAULT_PEER_TIMEOUT).into(),
             ),
             infra_retries: machines.infra_retries.unwrap_or(INFRA_RETRIES),
-            infra_wait: Duration::from_secs(
-                machines.infra_wait.unwrap_or(DEFAULT_INFRA_WAIT).into(),
-            ),
+            infra_wait: Duration::from_secs(machines.infra_wait.unwrap_or(infra_wait).into()),
             timing: Timing::default(),
             daemon: self.daemon.as_ref().map(|(daemon, _)| daemon.clone()),
         })
@@ -601,8 +620,45 @@ fn trusted(home: &Home) -> Result<Vec<Fingerprint>, PeersError> {
     Ok(ledger.core().trusted().copied().collect())
 }
 
-/// What the engines need from a peer, and the libraries that are sent with them.
-fn engine(root: &TreeRoot, inputs: &Inputs) -> Result<(Engine, Vec<Placed>), PeersError> {
+/// Returns what peers get: for each architecture among the builds, those builds that run on it.
+fn platforms(needs: &NetworkNeeds<'_>) -> Result<Vec<(Platform, Selection)>, PeersError> {
+    let builds = needs.tree.inputs_of_builds()?;
+    // A build without an architecture has only the built-in shell, which runs everywhere.
+    let mut archs = Vec::new();
+    for inputs in &builds {
+        let foreign = survey(&inputs.programs, &needs.root.library_path)?.foreign_arch;
+        archs.push(inputs.native.then_some(foreign.unwrap_or(ARCH)));
+    }
+    let mut machines: Vec<&str> = archs.iter().flatten().copied().collect();
+    machines.sort_by_key(|arch| (*arch != ARCH, *arch));
+    machines.dedup();
+    if machines.is_empty() {
+        machines.push(ARCH);
+    }
+    let mut platforms = Vec::new();
+    for machine in machines {
+        let mut inputs = Inputs::default();
+        let mut lacks = Vec::new();
+        for (build, (own, arch)) in (0..).zip(builds.iter().zip(&archs)) {
+            if arch.is_none_or(|arch| runs_on(arch, machine)) {
+                inputs.merge(own.clone());
+            } else {
+                lacks.push(build);
+            }
+        }
+        let (engine, libraries) = engine(needs.root, &inputs, machine)?;
+        let selection = selection(needs.root, inputs, libraries, &needs.request.machines)?;
+        platforms.push((Platform { engine, lacks }, selection));
+    }
+    Ok(platforms)
+}
+
+/// What the engines need from a peer of this architecture, and the libraries that are sent with them.
+fn engine(
+    root: &TreeRoot,
+    inputs: &Inputs,
+    arch: &str,
+) -> Result<(Engine, Vec<Placed>), PeersError> {
     if !inputs.native {
         return Ok((Engine::Builtin, Vec::new()));
     }
@@ -637,7 +693,7 @@ fn engine(root: &TreeRoot, inputs: &Inputs) -> Result<(Engine, Vec<Placed>), Pee
         }
     }
     let native = Native {
-        arch: survey.foreign_arch.unwrap_or(std::env::consts::ARCH).into(),
+        arch: arch.into(),
         versions: survey.versions,
         level: survey.level,
         probes: inputs.probes.clone(),
@@ -683,7 +739,7 @@ fn selection(
     Ok(Selection {
         root: ReadRoot::confined(root, granted).map_err(PeersError::Tree)?,
         chosen: inputs.chosen,
-        withheld: credentials(&machines.remote, root)
+        withheld: credentials(machines, root)
             .into_iter()
             .chain(root.home.clone())
             .collect(),

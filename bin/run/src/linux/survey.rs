@@ -70,6 +70,14 @@ async fn ask_network(mut network: Network, needs: &NetworkNeeds<'_>) -> MachineS
     let is_lacking = asked.iter().any(|row| !row.is_used)
         || network.why_not.as_ref().is_some_and(|why| !why.is_expected);
     rows.extend(asked);
+    if let Some(address) = &needs.request.machines.launch.join.listen {
+        let details = format!("those that join at {} during a run", address.text);
+        rows.push(ExecutorRow::new(
+            "workers",
+            "listen",
+            Ok::<_, String>(details),
+        ));
+    }
     for PeerNews { peer, part } in std::mem::take(&mut network.unusable) {
         if let PeerPart::Idle { reason } | PeerPart::Out { reason } = part {
             rows.push(ExecutorRow::new(&peer, "peerd", Err(reason)));
@@ -133,6 +141,7 @@ async fn ask(target: Target, peers: Rc<PeersOptions>, launchers: Rc<Launchers>) 
                 WorkerStart::Ssh(_) => "ssh",
                 WorkerStart::Command(_) | WorkerStart::Socket(_) => "launch",
                 WorkerStart::Pilot(_) => "slurm",
+                WorkerStart::Joins(_) => "listen",
             };
             if let Some(slurm) = peers
                 .launch

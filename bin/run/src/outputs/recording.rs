@@ -6,6 +6,7 @@
 )]
 
 use std::cell::RefCell;
+use std::env::consts::{ARCH, OS};
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -281,6 +282,8 @@ pub fn run_info(request: &Request, tests: &[String]) -> RunInfo {
     RunInfo {
         version: env!("CARGO_PKG_VERSION").into(),
         machine: flotilla_os::host_name(),
+        platform: format!("{OS}-{ARCH}"),
+        label: request.outputs.label.clone(),
         argv: environment.argv.iter().map(text_of).collect(),
         request: request.form(tests),
         root: text_of(&request.subject.root),

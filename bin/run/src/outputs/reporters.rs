@@ -10,8 +10,9 @@ use flotilla_os::{PathExt, ReadRoot};
 use flotilla_report::record::Encoder;
 use flotilla_report::{
     CUTOFF, Commands, Completion, Conformance, Console, Context, Ending, Expectations, Explain,
-    Flakiness, Github, Header, Json, Junit, Keep, OldList, ProgressStyle, Regenerate, ReportError,
-    ReportFile, ReportFiles, Rerun, Schedule, Scorer, SystemMemory, Tap, Times, WithoutOutput,
+    Flakiness, Github, Header, Json, Junit, Keep, Matrix, MatrixReporter, OldList, ProgressStyle,
+    Regenerate, ReportError, ReportFile, ReportFiles, Rerun, Schedule, Scorer, SystemMemory, Tap,
+    Times, WithoutOutput,
 };
 use flotilla_suites::expectations::may_be_plain_list;
 use flotilla_suites::{Products, Repeats, SETTINGS_FILE, proposed};
@@ -152,6 +153,14 @@ impl<'a> Reporters<'a> {
                 rerun,
             );
             self.add(Stage::Summary, ending);
+        }
+    }
+
+    /// Adds the table of tests against configurations. It comes before the summary if it is added before that.
+    pub fn add_matrix(&self, matrix: Matrix) {
+        if let Some(console) = &self.outputs.console {
+            let console = console_of_style(console);
+            self.add(Stage::Summary, MatrixReporter { matrix, console });
         }
     }
 

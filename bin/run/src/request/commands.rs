@@ -45,7 +45,16 @@ impl Request {
         let mut machines = self.given(|request| &request.machines, Machines::options);
         if self.machines.network == NetworkUse::Off {
             // These cannot be given together with --no-network.
-            machines.remove(&["peer", "ssh", "slurm", "launch", "remote"]);
+            machines.remove(&[
+                "peer",
+                "ssh",
+                "slurm",
+                "launch",
+                "listen",
+                "join-id",
+                "join-secret-file",
+                "remote",
+            ]);
         }
         start.extend(machines.words(here));
         // The history has the excused tests as failures, so the command would stay red without their excuse.

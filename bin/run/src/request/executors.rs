@@ -24,7 +24,7 @@ macro_rules! table {
 }
 
 table! {
-    /// Workers that a run starts.
+    /// Workers that a run starts, or that join it.
     struct LaunchTable {
         /// Commands that each start `runner worker` with its standard input and output, or `unix:PATH`.
         commands: Vec<String>,
@@ -35,6 +35,20 @@ table! {
         ssh: SshTable,
         /// Workers by Slurm.
         slurm: SlurmTable,
+        /// Workers that join by themselves.
+        join: JoinTable,
+    }
+}
+
+table! {
+    /// Workers that join by themselves, with `runner worker --join`.
+    struct JoinTable {
+        /// Address and port at which the runner listens for them [default: none].
+        listen: Option<Checked<SocketAddr>>,
+        /// A word that the workers of this run have too, such as the number of the CI run.
+        id: Option<String>,
+        /// File with the secret, of mode 0600 [default: the variable FLOTILLA_JOIN_SECRET].
+        secret_file: Option<PathBuf>,
     }
 }
 

@@ -98,6 +98,10 @@ fn add_executors(list: &mut OptionList, launch: &LaunchTable, remote: &RemoteTab
         "slurm-listen",
         slurm.listen.as_ref().map(|address| &address.text),
     );
+    let join = &launch.join;
+    list.single("listen", join.listen.as_ref().map(|address| &address.text));
+    list.single("join-id", join.id.as_ref());
+    list.single("join-secret-file", join.secret_file.as_ref());
     list.replacing("launch", &launch.commands);
     list.single("remote", remote.url.as_ref().map(|url| &url.text));
     list.single(

@@ -16,6 +16,8 @@ pub struct Outputs {
     pub slow_tests_cutoff: Option<usize>,
     /// The name of the suite in the JUnit report.
     pub junittestsuite: Option<String>,
+    /// The name of the run's configuration in a matrix.
+    pub label: Option<String>,
     /// Whether the HTML report is opened in a browser.
     pub opens_html: bool,
     /// Whether expected files are updated from what their tests print.

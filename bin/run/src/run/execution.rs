@@ -179,6 +179,7 @@ impl Execution<'_> {
         if request.subject.sandbox {
             sandbox = Some(linux::sandbox(&plan.root, &plan.products, program).await?);
         }
+        network.listen()?;
         network.join(&needs).await.map_err(RunError::NoExecutors)?;
         Ok(Executors {
             slots,

@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
+use flotilla_messages::JOIN_SECRET_VARIABLE;
 use flotilla_messages::judge::{UBSAN_OPTIONS, strict_sanitizer_options};
 use flotilla_suites::EnvironmentRules;
 
@@ -35,7 +36,8 @@ pub const LISTING_RULES: EnvironmentRules = EnvironmentRules {
 };
 
 /// The environment of every test: this process's, without the variables of GoogleTest, as the
-/// runner itself chooses the tests, and without `FLOTILLA_RUNNER__*`. Unless it is kept, LANG is English (V8 9.2
+/// runner itself chooses the tests, without `FLOTILLA_RUNNER__*`, and without the secret of `--listen`.
+/// Unless it is kept, LANG is English (V8 9.2
 /// `base_runner.py`).
 pub fn for_tests(request: &Request, rules: EnvironmentRules) -> Vec<(OsString, OsString)> {
     let is_removed = |name: &OsString| {
@@ -43,6 +45,7 @@ pub fn for_tests(request: &Request, rules: EnvironmentRules) -> Vec<(OsString, O
             || name
                 .as_encoded_bytes()
                 .starts_with(SETTINGS_PREFIX.as_bytes())
+            || name == JOIN_SECRET_VARIABLE
             || !rules.keeps_lang && name == "LANG"
     };
     let mut env: Vec<_> = request.environment.variables.to_vec();

@@ -16,7 +16,7 @@ use flotilla_report::printable::on_one_line;
 use flotilla_report::record::{
     self, RecordError, RecordStore, RunBrief, RunInfo, RunRef, RunState, os_string,
 };
-use flotilla_report::{Console, JsonCounts, format, summary_line};
+use flotilla_report::{Console, JsonCounts, Matrix, format, summary_line};
 use flotilla_run::request::Environment;
 use serde_json::{Value, json};
 
@@ -70,7 +70,7 @@ enum RunsCommand {
     Export(ExportArgs),
     /// Import a run from a file
     Import(ImportArgs),
-    /// Merge the shards of a run into one recorded run
+    /// Merge shards, or the runs of a matrix of configurations, into one recorded run
     Merge(MergeArgs),
 }
 
@@ -129,7 +129,7 @@ options! {
 options! {
     #[derive(Debug, Args)]
     struct MergeArgs {
-        /// Runs of the same commit and configuration, with no test in common.
+        /// Runs of the same commit. Those with the same --label are the shards of one configuration.
         [path] #[arg(value_name = "RUN", required = true)]
         runs: Vec<RunRef>,
     }
@@ -238,6 +238,11 @@ fn merge(place: &Records, args: &MergeArgs) -> Result<ExitCode, CommandError> {
         .collect::<Result<_, _>>()?;
     let store = place.store()?;
     let number = record::merge(&store, parts)?;
+    let mut merged = store.open(&RunRef::Number(number))?;
+    if let Some(mut matrix) = Matrix::new(&merged.info().matrix) {
+        merged.play(&mut |event| matrix.note(event))?;
+        matrix.print(&mut Console::new(Default::default()));
+    }
     let gaps = store
         .brief(number)
         .and_then(|end| end.conclusion.incomplete_because());
@@ -349,6 +354,12 @@ impl ListedRun {
         let origin = match (info.merged, info.imported) {
             (0, false) => format!("on {machine}{peers}"),
             (0, true) => format!("imported, on {machine}{peers}"),
+            _ if !info.matrix.is_empty() => {
+                format!(
+                    "merged from {} configurations (first on {machine})",
+                    info.matrix.len()
+                )
+            }
             (parts, _) => format!("merged from {parts} shards (first on {machine})"),
         };
         let words = info.argv.iter().skip(1).map(|word| os_string(word));

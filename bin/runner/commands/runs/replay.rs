@@ -13,7 +13,7 @@ use flotilla_messages::{Cases, EventKind, ExitCode, Rounds};
 use flotilla_report::printable::on_one_line;
 use flotilla_report::record::{RecordError, RunReader, RunRef, RunState};
 use flotilla_report::terminal::Color;
-use flotilla_report::{Context, ProgressStyle, ReportFiles, Scorer, ShowOutput, run_title};
+use flotilla_report::{Context, Matrix, ProgressStyle, ReportFiles, Scorer, ShowOutput, run_title};
 use flotilla_run::PlanError;
 use flotilla_run::outputs::{Reporters, check_output_name, shown};
 use flotilla_run::request::{ConsoleOutput, Environment, Outputs, ReportPaths};
@@ -182,6 +182,9 @@ fn reporters<'a>(
         reporters.add_conformance(scorer);
     } else if !outputs.files.conformance.is_empty() {
         return Err(PlanError::NoConformance.into());
+    }
+    if let Some(matrix) = Matrix::new(&reader.info().matrix) {
+        reporters.add_matrix(matrix);
     }
     reporters.add_summary(reader.info().rerun.clone().map(Into::into));
     reporters.add_expectations(None);

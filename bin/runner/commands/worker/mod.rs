@@ -1,4 +1,4 @@
-//! `runner worker`: runs tests for the runner that started it. Only Linux has workers.
+//! `runner worker`: runs tests for another runner. Only Linux has workers.
 
 mod options;
 #[cfg(target_os = "linux")]

@@ -1,14 +1,18 @@
 //! The command line of `runner worker`.
 
+use std::num::NonZeroU16;
 use std::path::PathBuf;
 
 use clap::Parser;
 
 options! {
-    /// Runs tests for the runner that started it, over standard input and output
+    /// Runs tests for another runner
     ///
-    /// --ssh and --slurm start it for you. For --launch, write a command that ends in 'runner worker', such as
-    /// 'docker exec -i NAME runner worker'. It ends when the runner does.
+    /// With --join, it connects to a runner that was started with --listen. It needs only that connection and the secret:
+    /// no daemon, no pairing, no checkout. It comes back after a lost connection, and ends with 0 when the run is over.
+    ///
+    /// Without --join, it works over standard input and output for the runner that started it. --ssh and --slurm start it
+    /// for you. For --launch, write a command that ends in 'runner worker', such as 'docker exec -i NAME runner worker'.
     #[derive(Debug, Parser)]
     #[command(name = "runner worker", bin_name = "runner worker", max_term_width = 80)]
     pub struct WorkerCommand {
@@ -24,9 +28,40 @@ options! {
         [path] #[arg(long, value_name = "PATH")]
         pub socket: Option<PathBuf>,
 
-        [network] #[arg(long, hide = true, requires = "pilot", conflicts_with = "socket")]
-        pub connect: Option<PathBuf>,
-        [harmless] #[arg(long, hide = true, requires = "connect")]
+        /// Join the runner that listens at this address. The secret is read from FLOTILLA_JOIN_SECRET. Can be repeated for a
+        /// runner with several addresses.
+        [network] #[arg(long, value_name = "HOST:PORT", conflicts_with = "socket", value_parser = host_and_port)]
+        pub join: Vec<String>,
+
+        /// The --join-id of that runner.
+        [network] #[arg(long, value_name = "ID", requires = "join")]
+        pub join_id: Option<String>,
+
+        /// Read the secret from this file instead, which must have the mode 0600.
+        [secret] #[arg(long, value_name = "FILE", requires = "join")]
+        pub join_secret_file: Option<PathBuf>,
+
+        /// How long to look for the runner, at first and after a lost connection. Then the worker ends with 0.
+        [harmless] #[arg(long, value_name = "SECONDS", requires = "join", default_value_t = 300)]
+        pub join_wait: u32,
+
+        /// Print a new secret for --join and --listen, and do nothing else.
+        [harmless] #[arg(long, exclusive = true)]
+        pub new_secret: bool,
+
+        [harmless] #[arg(long, hide = true, requires = "join")]
         pub pilot: Option<u32>,
+    }
+}
+
+/// Checks that an address has a port. A worker would look for a misspelt one for minutes, and then end with 0.
+fn host_and_port(text: &str) -> Result<String, &'static str> {
+    match text.rsplit_once(':') {
+        Some((host, port))
+            if !host.is_empty() && !host.contains('/') && port.parse::<NonZeroU16>().is_ok() =>
+        {
+            Ok(text.to_owned())
+        }
+        _ => Err("expected HOST:PORT, such as build7:7000"),
     }
 }

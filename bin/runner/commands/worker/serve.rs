@@ -1,14 +1,17 @@
 //! Serves one runner until it ends, or a signal comes.
 
-use std::io::{self, IsTerminal};
+use std::io::{self, IsTerminal, Write};
+use std::time::Duration;
 
 use actix_rt::signal::unix::{SignalKind, signal};
 use clap::ArgMatches;
 use flotilla_daemon::work::WorkSettings;
-use flotilla_daemon::{RunnerAt, WorkerError, serve_runner};
-use flotilla_messages::ExitCode;
+use flotilla_daemon::{Joining, RunnerAt, WorkerError, serve_runner};
+use flotilla_messages::{ExitCode, JOIN_SECRET_VARIABLE};
+use flotilla_net::join::{JoinSecret, SecretError};
 use flotilla_os::host_name;
 use flotilla_os::machine::allow_open_files;
+use flotilla_os::process::RunId;
 use flotilla_run::helper_commands::{job_process_command, shell_command};
 use flotilla_run::request::{Environment, expanded};
 use flotilla_run::slots::wanted_slots;
@@ -19,12 +22,16 @@ use crate::runner::args::from_matches;
 /// Why a worker has failed.
 #[derive(Debug, thiserror::Error)]
 enum WorkerCommandError {
-    #[error("it expects a runner at its standard input, not a terminal: see `runner help worker`")]
+    #[error(
+        "name a runner with --join; without it, a runner is expected at standard input, not a terminal: see `runner help worker`"
+    )]
     Terminal,
     #[error("cannot find a home directory for the store: name one with --store")]
     NoStore,
     #[error("cannot start: {0}")]
     Start(#[from] io::Error),
+    #[error(transparent)]
+    Secret(#[from] SecretError),
     #[error(transparent)]
     Worker(#[from] WorkerError),
 }
@@ -38,7 +45,10 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> ExitCode {
     notice!("runner worker: {error}");
     if matches!(
         error,
-        WorkerCommandError::Terminal | WorkerCommandError::NoStore
+        WorkerCommandError::Terminal
+            | WorkerCommandError::NoStore
+            | WorkerCommandError::Secret(_)
+            | WorkerCommandError::Worker(WorkerError::Join(_))
     ) {
         ExitCode::Usage
     } else {
@@ -47,13 +57,40 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> ExitCode {
 }
 
 impl WorkerCommand {
-    async fn serve(self, environment: &Environment) -> Result<(), WorkerCommandError> {
-        let runner = match (self.socket, self.connect.zip(self.pilot)) {
-            (Some(path), _) => RunnerAt::Socket(std::path::absolute(path)?),
-            (None, Some((file, number))) => RunnerAt::Pilot { file, number },
-            (None, None) if io::stdin().is_terminal() => return Err(WorkerCommandError::Terminal),
-            (None, None) => RunnerAt::Stdio,
+    fn runner(&self, environment: &Environment) -> Result<RunnerAt, WorkerCommandError> {
+        if let Some(path) = &self.socket {
+            return Ok(RunnerAt::Socket(std::path::absolute(path)?));
+        }
+        if self.join.is_empty() && io::stdin().is_terminal() {
+            return Err(WorkerCommandError::Terminal);
+        }
+        if self.join.is_empty() {
+            return Ok(RunnerAt::Stdio);
+        }
+        let variable = environment.variable(JOIN_SECRET_VARIABLE);
+        let secret = JoinSecret::find(self.join_secret_file.as_deref(), variable)?;
+        let id = match self.pilot {
+            Some(number) => number.to_string(),
+            None => RunId::random().to_string(),
         };
+        Ok(RunnerAt::Address(Box::new(Joining {
+            addresses: self.join.clone(),
+            keys: secret.keys(self.join_id.as_deref().unwrap_or_default())?,
+            id,
+            wait: Duration::from_secs(self.join_wait.into()),
+            tell: |line| notice!("runner worker: {line}"),
+        })))
+    }
+
+    async fn serve(self, environment: &Environment) -> Result<(), WorkerCommandError> {
+        if self.new_secret {
+            return Ok(writeln!(
+                io::stdout(),
+                "{}",
+                JoinSecret::generate()?.expose()
+            )?);
+        }
+        let runner = self.runner(environment)?;
         // Machines may share a home directory whose locks hold only within each.
         let default = || {
             Some(

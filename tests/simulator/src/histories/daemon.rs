@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use flotilla_daemon::registry::{self, Viewpoint, view};
 use flotilla_daemon::status::{self};
 use flotilla_daemon::work::queue;
+use flotilla_messages::hint::Hint;
 use flotilla_messages::port::local::PeerView;
 use flotilla_messages::port::status::{STATUS_PORT, StatusMessage};
 use flotilla_messages::port::work::WORK_PORT;
@@ -18,7 +19,7 @@ use flotilla_net::trust::TrustInput;
 use flotilla_net::trust::{self, Decision, Standing, TrustOrder, TrustRecord, TrustedKeys};
 
 use super::network::Listener;
-use super::plan::{KEYS, MILLI, SECOND, address, key, machine_at};
+use super::plan::{ANCHOR, KEYS, MILLI, SECOND, Site, address, key, machine_at};
 use super::room::{Pid, Room, Timer, effects};
 use super::step::{News, Socket, Step};
 use super::work::WorkPort;
@@ -85,7 +86,24 @@ impl Daemon {
             hello: hello.clone(),
         });
         publish(room);
+        let restore = registry::Input::Restore {
+            trusted: trust.trusted().copied().collect(),
+            book: room.machine().book.clone(),
+        };
+        room.post(Step::Registry(restore));
+        if !room.plan.share_lan(machine, ANCHOR) {
+            let paired = registry::Input::Located(key(ANCHOR), address(ANCHOR, STATUS_PORT));
+            room.post(Step::Registry(paired));
+        }
+        let hint = Hint {
+            serial: pid as u64,
+            work_port: WORK_PORT,
+            status_port: STATUS_PORT,
+            hosts: vec![address(machine, 0).ip()],
+            ..Hint::default()
+        };
         room.post(Step::Tick);
+        room.post(Step::RegistryTime);
         room.post(Step::Membership(membership::Input::Tick));
         let settings = membership::Settings {
             own,
@@ -104,6 +122,7 @@ impl Daemon {
                     slots: jobs,
                     ..OwnState::default()
                 },
+                registry::OwnHint::new(KEYS[machine].0.clone(), hint),
                 0,
             ),
             status: status::StatusCore::new(own, hello.boot),
@@ -165,6 +184,13 @@ impl Daemon {
             }
             Step::MembershipTime => {}
             Step::Registry(input) => self.registry(room, input),
+            Step::RegistryTime => {
+                self.registry(room, registry::Input::Tick);
+                if let Some(book) = self.registry.take_changed_book() {
+                    room.machine().book = book;
+                }
+                room.after(SECOND, Step::RegistryTime);
+            }
             Step::Status(input) => self.status(room, input),
             Step::Trust(input) => self.trust(room, input),
             Step::Tick => {
@@ -269,11 +295,16 @@ impl Daemon {
                     room.here
                 ),
                 Announce(_) => room.post(Step::Membership(membership::Input::OwnChanged)),
+                Tell(key, message) => room.post(Step::Status(status::Input::Tell(key, message))),
+                LookUp(_) => {}
                 Bound(_) | Confirm(_) => unreachable!("no room is large"),
                 Check { key, address } => {
                     let to = machine_at(address);
                     let limit = room.time + 5 * SECOND;
-                    let time = room.arrival(room.here, to).min(limit);
+                    let time = match room.plan.machines[to].site {
+                        Site::BehindNat => limit,
+                        Site::Lan | Site::Routed => room.arrival(room.here, to).min(limit),
+                    };
                     let failure = (time == limit || room.machines[to].listener.is_none())
                         .then(|| "no answer".into());
                     room.at(

@@ -13,7 +13,7 @@ use flotilla_net::link::{
 use flotilla_net::membership::{self, Way};
 use flotilla_net::trust::TrustedKeys;
 
-use super::plan::{MILLI, Micros, SECOND, address, key, machine_at, one_in};
+use super::plan::{MILLI, Micros, SECOND, Site, address, key, machine_at, one_in};
 use super::room::{Pid, Room, Timer, WORLD, effects};
 use super::step::{Frame, News, Socket, Step};
 
@@ -100,7 +100,8 @@ impl Room {
         } else {
             50
         };
-        if to != self.here && self.time >= sender.blocked[to] && !one_in(&mut self.dice, odds) {
+        let passes = self.plan.share_lan(self.here, to) && self.time >= sender.blocked[to];
+        if to != self.here && passes && !one_in(&mut self.dice, odds) {
             let time = self.arrival(self.here, to);
             let from = address(self.here, 0);
             self.at(
@@ -174,7 +175,12 @@ impl Room {
             port,
             ..
         } = *self.endpoint(socket);
-        if self.endpoint(socket).core.is_over() || self.processes[dialler].dead {
+        // A worker has opened the connection itself.
+        let is_to_worker = self.processes[dialler]
+            .run
+            .is_some_and(|run| self.plan.runs[run].listens);
+        let is_dropped = self.plan.machines[remote].site == Site::BehindNat && !is_to_worker;
+        if is_dropped || self.endpoint(socket).core.is_over() || self.processes[dialler].dead {
             return;
         }
         let Some(Listener {

@@ -148,8 +148,20 @@ pub struct Fault {
     pub lasts: Micros,
 }
 
+/// How a machine is connected to the others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Site {
+    /// In the anchor's network.
+    Lan,
+    /// No datagram reaches it, or comes from it. It was paired with the anchor by address.
+    Routed,
+    /// The same, and nobody can connect to it.
+    BehindNat,
+}
+
 #[derive(Debug)]
 pub struct MachinePlan {
+    pub site: Site,
     pub slots: u16,
     /// How many clients it serves at a time.
     pub places: NonZeroU16,
@@ -166,6 +178,8 @@ pub struct RunPlan {
     pub local_jobs: u16,
     /// Whether it names all machines by `--peer`, instead of asking its daemon.
     pub names_peers: bool,
+    /// Whether those machines come as workers instead, each at its own time, and from behind any NAT.
+    pub listens: bool,
     pub confirm: ConfirmFailures,
     pub reruns: u32,
     pub flaky_fails: bool,
@@ -197,6 +211,7 @@ impl Test {
         let group = self.grouped.then(|| TestGroup::named("group"));
         Entry {
             id: self.id,
+            build: 0,
             slow: false,
             heavy: self.heavy,
             serial: false,
@@ -285,6 +300,20 @@ impl Plan {
         self.mode == Mode::Liveness && !self.faults.iter().any(|(_, fault)| spoils(*fault))
     }
 
+    /// Whether datagrams pass between two machines.
+    pub fn share_lan(&self, one: usize, other: usize) -> bool {
+        self.machines[one].site == Site::Lan && self.machines[other].site == Site::Lan
+    }
+
+    /// Whether a machine must find another in the end. Hints come through the anchor, which a revocation may prevent.
+    pub fn must_find(&self, who: usize, whom: usize) -> bool {
+        let revokes = self
+            .faults
+            .iter()
+            .any(|(_, it)| it.kind == FaultKind::Revoke);
+        self.share_lan(who, whom) || (self.machines[whom].site != Site::BehindNat && !revokes)
+    }
+
     fn add_run(&mut self, dice: &mut Rng) {
         use Nature::*;
         let (most, longest) = pick(
@@ -324,12 +353,14 @@ impl Plan {
             heavy: constrained && one_in(dice, 6),
             grouped: constrained && one_in(dice, 6),
         }));
+        let names_peers = one_in(dice, 3);
         self.runs.push(RunPlan {
             machine: dice.u32(1..self.machines.len() as u32) as usize,
             start: dice.u64(SECOND..4 * SECOND),
             tests,
             local_jobs: pick(dice, &[0, 0, 0, 1, 2]),
-            names_peers: one_in(dice, 4),
+            names_peers,
+            listens: names_peers && dice.bool(),
             confirm: pick(
                 dice,
                 &[
@@ -382,7 +413,17 @@ fn machines(dice: &mut Rng) -> Vec<MachinePlan> {
         pick(dice, &[2, 3, 3, 3, 4])
     };
     let known = count - usize::from(count > 3 && one_in(dice, 3));
+    let sites: &[Site] = if dice.bool() {
+        &[Site::Lan]
+    } else {
+        &[Site::Lan, Site::Routed, Site::Routed, Site::BehindNat]
+    };
     let machine = |own| MachinePlan {
+        site: if own == ANCHOR {
+            Site::Lan
+        } else {
+            pick(dice, sites)
+        },
         slots: dice.u16(1..=4),
         places: NonZeroU16::MIN.saturating_add(pick(dice, &[0, 1, 15, 15])),
         rate: dice.u64(950..=1050),

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use fastrand::Rng;
 use flotilla_messages::statement::SignedStatement;
+use flotilla_net::trust::identity::AddressBook;
 
 use super::ledger::Ledger;
 use super::network::{Endpoint, Listener};
@@ -37,6 +38,7 @@ pub struct Process {
 pub struct Machine {
     pub listener: Option<Listener>,
     pub ledger: Ledger,
+    pub book: AddressBook,
     /// The machines whose inputs it has.
     pub inputs: BTreeSet<usize>,
     pub damaged: bool,

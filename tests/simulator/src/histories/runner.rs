@@ -5,6 +5,7 @@ use std::num::NonZeroUsize;
 use std::time::{Duration, SystemTime};
 
 use flotilla_cluster::daemon_client::{KnownPeers, PeerChange};
+use flotilla_cluster::launch::WorkerStart;
 use flotilla_cluster::peers;
 use flotilla_cluster::proxy::{self, PeerLimits, PeerNames, Reach, Target};
 use flotilla_daemon::status;
@@ -89,13 +90,32 @@ fn list(room: &mut Room, run: usize) {
     }
 }
 
+/// Lets all other machines arrive as workers with one name, each of them twice.
+fn start_workers(room: &mut Room) {
+    let here = room.here;
+    for machine in (0..room.machines.len()).filter(|machine| *machine != here) {
+        let target = Target {
+            name: "worker".into(),
+            reach: Reach::Worker(WorkerStart::Joins(machine.to_string())),
+            key: None,
+        };
+        for _ in 0..2 {
+            let delay = 100 * MILLI + room.dice.u64(..5 * SECOND);
+            room.after(delay, Step::Peers(peers::Input::Arrived(target.clone())));
+        }
+    }
+}
+
 impl Runner {
     pub fn start(room: &mut Room, run: usize, daemon: Option<&Daemon>) -> Self {
         room.spawn(room.plan.runs[run].machine, Some(run));
         let trusted = stored_trust(room).trusted().copied().collect();
         let views = daemon.map(|daemon| daemon.peers(room)).unwrap_or_default();
         let plan = &room.plan.runs[run];
-        let targets = if plan.names_peers {
+        let listens = plan.listens;
+        let targets = if listens {
+            Vec::new()
+        } else if plan.names_peers {
             let named = |machine| Target {
                 name: format!("m{machine}"),
                 reach: Reach::Port(address(machine, WORK_PORT)),
@@ -119,6 +139,10 @@ impl Runner {
             flaky_fails: plan.flaky_fails,
             ..VerdictPolicy::default()
         };
+        let mut peers = peers::PeersCore::new(slots == 0, INFRA_WAIT);
+        if listens {
+            peers = peers.listening();
+        }
         let mut runner = Self {
             pid: room.pid,
             run,
@@ -137,7 +161,7 @@ impl Runner {
                 ..SchedulerOptions::default()
             }),
             aggregator: aggregator::AggregatorCore::new(policy, room.now),
-            peers: peers::PeersCore::new(slots == 0, INFRA_WAIT),
+            peers,
             proxies: BTreeMap::new(),
             pool: Pool::new(None, slots),
             daemon: daemon.map(|daemon| daemon.pid),
@@ -152,12 +176,16 @@ impl Runner {
         let credit = local_jobs.map_or(0, LocalPool::credit);
         room.post(Step::Scheduler(scheduler::Input::Joined {
             executor: LOCAL,
+            lacks: Vec::new(),
             place: Place::Local,
             credit,
             slots: None,
             max_heavy: 1,
         }));
         room.post(Step::Peers(peers::Input::Begin(targets)));
+        if listens {
+            start_workers(room);
+        }
         room.post(Step::Tick);
         room.within(2 * SECOND, Step::AskDaemon);
         list(room, run);
@@ -221,6 +249,7 @@ impl Runner {
         if self.scheduler.wants_ticks() {
             self.scheduler(room, scheduler::Input::Tick);
         }
+        self.peers(room, peers::Input::Tick);
         if self.peers.has_reserve()
             && let Some(wanted) = self.scheduler.peers_wanted(room.now)
         {
@@ -337,6 +366,7 @@ impl Runner {
                         room.post(Step::Distrust(*executor, key, reason));
                     }
                 }
+                Release { .. } => {}
                 Unresponsive { key, .. } => {
                     self.tell_daemon(room, Step::Status(status::Input::Doubt(key)));
                 }
@@ -354,8 +384,12 @@ impl Runner {
 
     fn dial(&mut self, room: &mut Room, peer: usize, target: Target) {
         let executor = ExecutorId(self.audit.machines.len() as u32);
-        let Reach::Port(address) = target.reach else {
-            return;
+        let address = match &target.reach {
+            Reach::Port(address) => *address,
+            Reach::Worker(WorkerStart::Joins(id)) => {
+                address(id.parse().expect("a machine"), WORK_PORT)
+            }
+            other => unreachable!("{other:?} in a history"),
         };
         self.audit.machines.push(machine_at(address));
         let keys = target
@@ -411,6 +445,9 @@ impl Proxy {
         let tell = |room: &mut Room, input| room.post(Step::Peers(input));
         if let proxy::Input::Up = input {
             self.key = Some(key(machine));
+            if self.target.reach.joins() {
+                tell(room, peers::Input::Connected(peer));
+            }
         }
         for effect in effects(|out| self.core.handle(input, out)) {
             match effect {
@@ -424,6 +461,7 @@ impl Proxy {
                         })),
                     );
                 }
+                Effect::Bases(_) => unreachable!("no packet has bases"),
                 Effect::Make(leases) => {
                     let make =
                         |lease: &Lease| (lease.id, Ok(Box::new(room.plan.test(lease.test).case())));
@@ -435,6 +473,7 @@ impl Proxy {
                     let place = Place::Peer(self.target.name.clone());
                     room.post(Step::Scheduler(scheduler::Input::Joined {
                         executor,
+                        lacks: Vec::new(),
                         place,
                         credit,
                         slots: Some(room.plan.machines[machine].slots.into()),

@@ -58,6 +58,7 @@ pub enum Step {
     Membership(membership::Input),
     MembershipTime,
     Registry(registry::Input),
+    RegistryTime,
     Status(status::Input),
     Trust(trust::Input),
     Queue(queue::Input),
@@ -91,6 +92,7 @@ impl Step {
             | Self::TestEnds(..)
             | Self::Tick
             | Self::MembershipTime
+            | Self::RegistryTime
             | Self::SessionTime(_)
             | Self::AskDaemon
             | Self::Sharing(_)

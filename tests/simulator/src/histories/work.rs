@@ -310,6 +310,7 @@ impl Job {
         match effect {
             Effect::Send(message) => say(room, socket, message),
             Effect::Admitted(_) => {}
+            Effect::Patch(_) => unreachable!("no client has bases"),
             Effect::Survey if room.machine().inputs.contains(&client) => {
                 answer(room, Input::Surveyed(Vec::new()));
             }

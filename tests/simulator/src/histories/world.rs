@@ -405,7 +405,9 @@ impl World {
         let views = daemon.peers(&self.room);
         let ledger = |machine: usize| &self.room.machines[machine].ledger;
         let is_friend = |&other: &usize| {
-            ledger(machine).approves(key(other)) && ledger(other).approves(key(machine))
+            ledger(machine).approves(key(other))
+                && ledger(other).approves(key(machine))
+                && self.room.plan.must_find(machine, other)
         };
         (0..self.daemons.len()).filter(is_friend).find_map(|other| {
             let view = views

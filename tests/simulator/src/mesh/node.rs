@@ -1,11 +1,13 @@
 //! One simulated daemon: the real cores of membership, registry, Status port and trust, wired as their actors wire them.
 
 use std::collections::VecDeque;
+use std::net::IpAddr;
 use std::time::Instant;
 
 use ed25519_dalek::SigningKey;
 use flotilla_daemon::status::LinkReport;
 use flotilla_daemon::{UdpSettings, registry, status};
+use flotilla_messages::hint::Hint;
 use flotilla_messages::port::status::StatusMessage;
 use flotilla_messages::statement::SignedStatement;
 use flotilla_messages::wire::SUPPORTED_VERSIONS;
@@ -47,6 +49,7 @@ impl Node {
     /// Creates a daemon whose `state` contains the statement that it has `published`.
     pub fn new(
         key: SigningKey,
+        host: IpAddr,
         policy: Policy,
         state: State,
         published: SignedStatement,
@@ -67,6 +70,18 @@ impl Node {
         let mut trust = trust::TrustCore::new(key.verifying_key(), policy, state);
         trust.compute_trusted(published.content().issued);
         let count = Input::Registry(registry::Input::TrustedCount(trust.trusted().count()));
+        let restore = Input::Registry(registry::Input::Restore {
+            trusted: trust.trusted().copied().collect(),
+            book: Default::default(),
+        });
+        let hint = Hint {
+            serial: 1,
+            work_port: 1,
+            status_port: 1,
+            hosts: vec![host],
+            ..Hint::default()
+        };
+        let hint = registry::OwnHint::new(key.clone(), hint);
         Self {
             name,
             key,
@@ -75,11 +90,12 @@ impl Node {
                 now,
                 fastrand::Rng::with_seed(seed),
             ),
-            registry: registry::RegistryCore::new(SUPPORTED_VERSIONS, own, seed),
+            registry: registry::RegistryCore::new(SUPPORTED_VERSIONS, own, hint, seed),
             trust,
             status: status::StatusCore::new(name, None),
             inputs: [
                 count,
+                restore,
                 order(TrustOrder::Own(published.bytes().to_vec().into())),
             ]
             .into(),
@@ -180,7 +196,8 @@ impl Node {
             )),
             Effect::Announce(_) => Input::Membership(membership::Input::OwnChanged),
             Effect::Feedback(feedback) => Input::Membership(membership::Input::Link(feedback)),
-            Effect::Warn(_) | Effect::Check { .. } => return None,
+            Effect::Tell(key, message) => Input::Status(status::Input::Tell(key, message)),
+            Effect::Warn(_) | Effect::Check { .. } | Effect::LookUp(_) => return None,
         })
     }
 

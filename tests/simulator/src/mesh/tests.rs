@@ -1,7 +1,7 @@
 //! More daemons than can all link to each other, simulated over their real cores. A tick is a second.
 
+use flotilla_daemon::registry;
 use flotilla_daemon::status::FULL_MESH;
-use flotilla_net::membership;
 use flotilla_net::trust::{self, Policy};
 
 use super::node::Input;
@@ -31,6 +31,12 @@ fn star(size: usize, change: impl Fn(usize, &mut Setup)) -> World {
     let mut world = World::new(size, 1, setup).unwrap();
     world.run(4);
     world
+}
+
+/// Tells a daemon where another one is, as `peerd pair ADDRESS` does.
+fn locate(world: &mut World, who: usize, whom: usize) {
+    let located = registry::Input::Located(world.hosts[whom].node.name, address(whom));
+    world.give(who, Input::Registry(located));
 }
 
 #[track_caller]
@@ -162,11 +168,22 @@ fn a_daemon_that_only_one_peer_trusts_stays_informed_and_one_that_trusts_nobody_
 #[test]
 fn a_revocation_crosses_the_only_bridge_between_two_networks() {
     let mut world = star(SIZE, |host, setup| setup.site = host % 2);
-    world.give(
-        2,
-        Input::Membership(membership::Input::AddStaticPeer(address(1))),
-    );
+    locate(&mut world, 2, 1);
     world.revoke(0, 4);
     assert_eq!(world.trusting(4), SIZE / 2);
     within(95, &mut world, |world| world.trusting(4) == 0);
+}
+
+#[test]
+fn without_multicast_one_address_each_gives_everybody_the_whole_group() {
+    for (size, ticks) in [(20, 15), (SIZE, 150)] {
+        let mut world = star(size, |host, setup| setup.site = host);
+        assert_eq!(world.usable(1), 0);
+        for host in 1..size {
+            locate(&mut world, host, 0);
+        }
+        within(ticks, &mut world, |world| {
+            (0..size).all(|host| world.usable(host) == size - 1)
+        });
+    }
 }

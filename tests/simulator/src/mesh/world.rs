@@ -112,7 +112,15 @@ impl World {
                 statements,
                 ..State::default()
             };
-            let node = Node::new(keys[host].clone(), policy, state, own, now, random.u64(..));
+            let node = Node::new(
+                keys[host].clone(),
+                address(host).ip(),
+                policy,
+                state,
+                own,
+                now,
+                random.u64(..),
+            );
             Host {
                 node,
                 links: BTreeMap::new(),

@@ -12,8 +12,8 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use flotilla_net::join::JoinSecret;
 use flotilla_net::link::find_line;
-use flotilla_net::pilot::PilotFile;
 use flotilla_os::WriteRoot;
 use flotilla_os::files::other_owner;
 use flotilla_os::process::RunId;
@@ -62,13 +62,14 @@ fi
 rm -rf "$dir" || { exec >&- 2>&-; sleep 30; rm -rf "$dir"; }
 "#;
 
-/// The batch script, with the directory and more options of the worker.
+/// The batch script, with the directory and more options of the worker. The runner listens before a pilot is submitted, so
+/// a pilot that finds none does not keep its node for long.
 const PILOT: &str = r#"#!/bin/sh
 dir=$1; shift
 platform=$(uname -m)-$(uname -s | tr A-Z a-z)
 [ -x "$dir/runner-$platform" ] || { echo "there is no runner for $platform (launch.worker-binaries)"; exit 1; }
-exec "$dir/runner-$platform" --subcommand=worker --connect="$dir/token" --pilot="$SLURM_ARRAY_TASK_ID" \
-  --jobs="${SLURM_CPUS_ON_NODE:-1}" "$@"
+exec "$dir/runner-$platform" --subcommand=worker --join-secret-file="$dir/token" --join-wait=10 \
+  --pilot="$SLURM_ARRAY_TASK_ID" --jobs="${SLURM_CPUS_ON_NODE:-1}" "$@"
 "#;
 
 /// A job that was submitted. It is cancelled when this is dropped.
@@ -81,12 +82,13 @@ pub(super) struct SlurmJob {
 }
 
 impl SlurmJob {
-    /// Submits the pilots. `program` is this program.
+    /// Submits the pilots, which join at these `addresses`. `program` is this program.
     pub(super) async fn submit(
         options: &SlurmOptions,
         program: &Path,
         binaries: &Binaries,
-        file: &PilotFile,
+        secret: &JoinSecret,
+        addresses: &[String],
     ) -> Result<Self, LaunchError> {
         which::which("sbatch").map_err(|_| LaunchError::NoProgram("sbatch".into()))?;
         for name in ["bin", "slurm"] {
@@ -112,7 +114,7 @@ impl SlurmJob {
             .directory
             .join("slurm")
             .join(RunId::random().to_string());
-        if let Err(error) = lay_out(&dir, &copies, file) {
+        if let Err(error) = lay_out(&dir, &copies, secret) {
             if let Err(error) = fs::remove_dir_all(&dir) {
                 log::debug!("cannot remove {}: {error}", dir.display());
             }
@@ -136,6 +138,7 @@ impl SlurmJob {
                 .iter()
                 .map(|store| format!("--store={store}").into()),
         );
+        argv.extend(addresses.iter().map(|at| format!("--join={at}").into()));
         let (mut reaper, mut watch) = process::start(program, argv).await?;
         match find_line(&mut reaper, &["flotilla-job"]).await {
             Ok((_, id)) => Ok(Self { id, dir, reaper }),
@@ -203,13 +206,13 @@ fn arguments(options: &SlurmOptions) -> impl Iterator<Item = OsString> {
         .map(Into::into)
 }
 
-fn lay_out(dir: &Path, copies: &[(String, PathBuf)], file: &PilotFile) -> io::Result<()> {
+fn lay_out(dir: &Path, copies: &[(String, PathBuf)], secret: &JoinSecret) -> io::Result<()> {
     DirBuilder::new().mode(0o700).create(dir)?;
     copies
         .iter()
         .try_for_each(|(platform, copy)| symlink(copy, dir.join(format!("runner-{platform}"))))?;
     flotilla_os::replace(&dir.join("pilot.sh"), PILOT.as_bytes())?;
-    file.write(&dir.join("token"))
+    secret.write(&dir.join("token"))
 }
 
 /// Copies a program to where the nodes can run it, unless a sound copy is there. It may be rebuilt while pilots wait.

@@ -1,6 +1,6 @@
-//! Pilots: workers that Slurm starts as the tasks of one job array, and that connect back to the runner.
+//! Pilots: workers that Slurm starts as the tasks of one job array, and that join the run as any other worker does.
 //!
-//! [`Pilots`] submits the job, takes the connections that arrive, and asks the queue about the pilots that do not.
+//! [`Pilots`] submits the job, gives the pilots a [`Lobby`] with a new secret, and asks the queue about the pilots that do not.
 
 mod job;
 
@@ -11,17 +11,17 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use flotilla_messages::untrusted::{NAME, untrusted_text};
-use flotilla_net::link::{ByteStream, SecureListener, WORKER, find_line};
-use flotilla_net::pilot::{CONNECT_TIMEOUT, PilotFile};
-use tokio::io::BufReader;
+use flotilla_net::host::reachable_at;
+use flotilla_net::join::JoinSecret;
+use flotilla_net::link::ByteStream;
 use tokio::sync::{Notify, watch};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 pub(super) use self::job::check;
 use self::job::{COMMAND_TIMEOUT, SlurmJob, with_plain_environment};
 use super::binaries::Binaries;
 use super::process::{last_lines, output};
-use super::{LaunchError, SlurmOptions};
+use super::{LaunchError, Lobby, SlurmOptions};
 
 /// The first pause between two calls of `squeue`.
 const MIN_PAUSE: Duration = Duration::from_secs(1);
@@ -49,8 +49,8 @@ pub(super) struct Pilots {
 
 #[derive(Default)]
 struct PilotsState {
-    /// Pilots that have greeted, and wait for the answer.
-    arrived: BTreeMap<u32, Box<dyn ByteStream>>,
+    /// Where pilots arrive, with their numbers as ids.
+    lobby: Option<Rc<Lobby>>,
     awaited: BTreeSet<u32>,
     /// Why a pilot will not come.
     ended: BTreeMap<u32, String>,
@@ -62,7 +62,7 @@ struct PilotsState {
 impl Pilots {
     /// Submits the job, and takes connections until [`close`](Self::close).
     pub(super) async fn run(
-        self: &Rc<Self>,
+        &self,
         options: &SlurmOptions,
         program: &Path,
         binaries: &Binaries,
@@ -84,16 +84,37 @@ impl Pilots {
         let mut changed = self.changed.subscribe();
         self.state.borrow_mut().awaited.insert(number);
         self.wanted.notify_one();
-        loop {
-            if let Some(result) = self.state.borrow_mut().settle(number) {
-                return result;
+        let id = number.to_string();
+        let result = loop {
+            if let Some(reason) = self.state.borrow().why_not(number) {
+                break Err(LaunchError::Failed(reason));
             }
-            changed.changed().await.map_err(std::io::Error::other)?;
-        }
+            let lobby = self.lobby();
+            let arrival = async {
+                match &lobby {
+                    Some(lobby) => lobby.take(&id).await,
+                    None => std::future::pending().await,
+                }
+            };
+            tokio::select! {
+                stream = arrival => break Ok(stream),
+                news = changed.changed() => news.map_err(std::io::Error::other)?,
+            }
+        };
+        self.state.borrow_mut().awaited.remove(&number);
+        result
+    }
+
+    /// Returns where pilots arrive, once the job is being submitted.
+    pub(super) fn lobby(&self) -> Option<Rc<Lobby>> {
+        self.state.borrow().lobby.clone()
     }
 
     /// Closes the port, and cancels the job.
     pub(super) async fn close(&self) {
+        if let Some(lobby) = self.lobby() {
+            lobby.close().await;
+        }
         self.change(|state| {
             *state = PilotsState {
                 is_closed: true,
@@ -112,61 +133,35 @@ impl Pilots {
     }
 
     async fn serve(
-        self: &Rc<Self>,
+        &self,
         options: &SlurmOptions,
         program: &Path,
         binaries: &Binaries,
         tell: &dyn Fn(String),
     ) -> Result<(), LaunchError> {
-        let (listener, mut file) =
-            PilotFile::listen(options.listen).map_err(LaunchError::Listen)?;
-        if let Some(address) = &options.connect {
-            file.addresses = vec![address.clone()];
-        }
-        let job = SlurmJob::submit(options, program, binaries, &file).await?;
+        let secret = JoinSecret::generate()?;
+        let lobby = Lobby::open(&secret.keys("")?, options.listen).map_err(LaunchError::Listen)?;
+        self.change(|state| state.lobby = Some(Rc::clone(&lobby)));
+        let addresses = match &options.connect {
+            Some(address) => vec![address.clone()],
+            None => reachable_at(lobby.address())
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
+        };
+        let job = SlurmJob::submit(options, program, binaries, &secret, &addresses).await?;
         let id = job.id.clone();
         let dir = job.dir.clone();
         self.job.replace(Some(job));
         tell(format!(
             "submitted Slurm job {id}; its pilots connect to {}",
-            file.addresses.join(" or ")
+            addresses.join(" or ")
         ));
         tokio::join!(
-            self.accept(&listener, options.pilots),
+            lobby.serve(Rc::new(drop)),
             self.watch_queue(program, &id, &dir, tell)
         );
         Ok(())
-    }
-
-    async fn accept(self: &Rc<Self>, listener: &SecureListener, pilots: u32) {
-        loop {
-            let (from, securing) = match listener.next().await {
-                Ok(connection) => connection,
-                Err(error) => {
-                    log::debug!("cannot accept a pilot: {error}");
-                    sleep(MIN_PAUSE).await;
-                    continue;
-                }
-            };
-            let greeted = async {
-                let mut stream =
-                    BufReader::new(securing.await.map_err(|end| end.to_string())?.stream);
-                let (_, number) = find_line(&mut stream, &[WORKER])
-                    .await
-                    .map_err(|_| "it did not greet")?;
-                Ok::<_, String>((number.parse().unwrap_or(0), stream))
-            };
-            let this = Rc::clone(self);
-            actix_rt::spawn(async move {
-                match timeout(CONNECT_TIMEOUT, greeted).await {
-                    Ok(Ok((number, stream))) if (1..=pilots).contains(&number) => {
-                        this.change(|state| state.arrived.insert(number, Box::new(stream)));
-                    }
-                    Ok(Err(reason)) => log::debug!("refused {from} as a pilot: {reason}"),
-                    _ => log::debug!("refused {from} as a pilot"),
-                }
-            });
-        }
     }
 
     /// Finds out which of the awaited pilots have ended.
@@ -210,16 +205,9 @@ impl Pilots {
 }
 
 impl PilotsState {
-    fn settle(&mut self, number: u32) -> Option<Result<Box<dyn ByteStream>, LaunchError>> {
-        let failure = self
-            .failure
-            .clone()
-            .or_else(|| self.ended.get(&number).cloned());
-        let result = failure
-            .map(|reason| Err(LaunchError::Failed(reason)))
-            .or_else(|| self.arrived.remove(&number).map(Ok))?;
-        self.awaited.remove(&number);
-        Some(result)
+    /// Returns why this pilot will not come, if that is known.
+    fn why_not(&self, number: u32) -> Option<String> {
+        self.failure.as_ref().or(self.ended.get(&number)).cloned()
     }
 }
 

@@ -134,7 +134,7 @@ fn a_peer_that_never_answered_is_given_up_immediately() {
     let mut world = World::new(false, Some(KEY));
     let effects = world.over(None, false, true);
     assert_eq!(notices(&effects), ["bob is not used: reset"]);
-    assert_eq!(pauses(&effects), []);
+    assert!(pauses(&effects).is_empty());
     assert_eq!(world.handle(Input::PauseOver(0)), []);
 }
 
@@ -452,7 +452,7 @@ fn a_key_that_loses_its_trust_while_its_proxy_ends_is_not_dialled_until_it_is_us
         key: KEY,
         reason: "revoked".into(),
     });
-    assert_eq!(pauses(&world.over(Some(KEY), true, true)), []);
+    assert!(pauses(&world.over(Some(KEY), true, true)).is_empty());
     assert_eq!(
         dials(&world.handle(Input::Usable(target("bob", 1, Some(KEY))))),
         1
@@ -611,6 +611,7 @@ impl Model {
         );
         for effect in effects {
             match effect {
+                Effect::Release { .. } => panic!("no peer is a worker"),
                 Effect::Dial { peer, .. } => {
                     let was = self.peers.insert(peer, Is::Dialled);
                     let may_be_dialled = matches!(was, None | Some(Is::Pausing));
@@ -779,4 +780,43 @@ proptest! {
             model.step(step);
         }
     }
+}
+
+#[test]
+fn a_run_that_listens_waits_for_workers_until_it_has_had_none_for_too_long() {
+    let mut world = World {
+        core: PeersCore::new(true, WAIT).listening(),
+        now: Instant::now(),
+    };
+    let ends_after = |world: &mut World, time| {
+        world.handle(Input::Tick);
+        world.now += time;
+        let effects = world.handle(Input::Tick);
+        effects
+            .iter()
+            .any(|it| matches!(it, Effect::NoneLeft { .. }))
+    };
+    let arrives = |id: &str| {
+        Input::Arrived(Target {
+            name: "vm".into(),
+            reach: Reach::Worker(WorkerStart::Joins(id.into())),
+            key: None,
+        })
+    };
+    world.handle(Input::Begin(Vec::new()));
+    assert!(!ends_after(&mut world, WAIT / 2));
+    for id in ["a", "b", "a"] {
+        world.handle(arrives(id));
+    }
+    let names = [0, 1, 2].map(|peer| world.core.name(peer));
+    assert_eq!(names, [Some("vm"), Some("vm (2)"), None]);
+    world.handle(Input::Connected(0));
+    assert!(
+        !ends_after(&mut world, 3 * WAIT),
+        "its inputs are on their way"
+    );
+    world.join();
+    assert_eq!(pauses(&world.over(None, true, true)), [500]);
+    assert!(!ends_after(&mut world, WAIT / 2));
+    assert!(ends_after(&mut world, WAIT / 2));
 }

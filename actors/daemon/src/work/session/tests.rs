@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use flotilla_execution::executor::{Judged, LeaseResult};
 use flotilla_messages::inputs::{Digest, Pack};
 use flotilla_messages::port::work::{
-    JudgedRun, MAX_LEASES, MAX_NEWS, MAX_WANTED, NEWS_BYTES, NEWS_WAIT, RemoteEnding, RemoteLease,
-    RemoteNews, WorkMessage,
+    JudgedRun, MAX_LEASES, MAX_NEWS, MAX_WANTED, NEWS_BYTES, NEWS_WAIT, RUN_IS_OVER, RemoteEnding,
+    RemoteLease, RemoteNews, WorkMessage,
 };
 use flotilla_messages::ticket::Ticket;
 use flotilla_messages::{Arg, Captured, Judgement, Outcome, Output};
@@ -365,7 +365,10 @@ fn unexpected_messages_are_refused_with_a_reason() {
         let done = make().said(WorkMessage::Done);
         assert_eq!(
             done,
-            [Effect::Close("done".into()), Effect::Over("done".into())]
+            [
+                Effect::Close(RUN_IS_OVER.into()),
+                Effect::Over(RUN_IS_OVER.into())
+            ]
         );
     }
 }

@@ -6,7 +6,8 @@
 //! | `data/mypubkey` | the fingerprint of its public key |
 //! | `data/boot` | number of the daemon's last start, see [`Presence::boot`](flotilla_messages::Presence::boot) |
 //! | `data/lock` | an empty file, locked while a process changes the directory |
-//! | `data/hosts` | machines that were paired by their address, as `host:port` with the UDP port; one per line |
+//! | `data/addresses.json` | the [`AddressBook`](super::AddressBook) |
+//! | `data/<fingerprint>.host` | the `HOST[:PORT]` that `peerd pair` was given for this key |
 //! | `data/peerd.pid`, `data/peerd.ports` | the running daemon, and where it listens |
 //! | `data/peerd.sock` | the running daemon's Local port, a unix socket of mode 0600 |
 //! | `data/metrics.token`, `data/logins/` | secrets of the page, mode 0600 |
@@ -259,39 +260,6 @@ impl Home {
         let boot = last.map_or(now, |last: u64| now.max(last.saturating_add(1)));
         files::replace(&path, format!("{boot}\n").as_bytes(), PUBLIC)?;
         Ok(boot)
-    }
-
-    /// Returns the machines that [`remember_host`](Self::remember_host) was given, as `host:port`.
-    pub fn hosts(&self) -> Vec<String> {
-        // Without them, discovery still finds those that it hears.
-        let text = fs::read_to_string(self.hosts_file()).unwrap_or_default();
-        text.lines().map(str::to_owned).collect()
-    }
-
-    /// Remembers a machine that discovery does not hear by itself, with its UDP port.
-    ///
-    /// # Errors
-    /// [`HomeError`] when that cannot be written.
-    pub fn remember_host(&self, host: &str, port: u16) -> Result<(), HomeError> {
-        let _lock = self.lock()?;
-        let host = if host.contains(':') {
-            format!("[{host}]:{port}")
-        } else {
-            format!("{host}:{port}")
-        };
-        let mut hosts = self.hosts();
-        if !hosts.contains(&host) {
-            hosts.push(host);
-        }
-        files::replace(
-            &self.hosts_file(),
-            (hosts.join("\n") + "\n").as_bytes(),
-            PUBLIC,
-        )
-    }
-
-    fn hosts_file(&self) -> PathBuf {
-        self.root.join("data/hosts")
     }
 
     /// Reads approvals, bars and statements. Every key and every statement is checked against its file name, and every

@@ -22,12 +22,14 @@ use flotilla_messages::fingerprint::{KeyError, MIN_DIGITS_TO_APPROVE};
 use flotilla_messages::statement::{MAX_APPROVALS, SignedStatement, Statement, StatementError};
 use zeroize::Zeroizing;
 
+mod addresses;
 mod files;
 mod home;
 mod running;
 #[cfg(test)]
 mod tests;
 
+pub use addresses::{AddressBook, AddressEntry};
 pub use home::{Contents, Home, Lock};
 pub use running::{Claim, ClaimError, Ports};
 

@@ -145,3 +145,43 @@ fn heavy_tests_want_a_machine_each() {
     run.join(BOB, 3 * 64);
     assert_eq!(run.core.peers_wanted(run.now), Some(9));
 }
+
+#[test]
+fn a_peer_gets_only_the_builds_that_fit_it_and_a_build_that_fits_none_breaks_the_run_off() {
+    let mut run = Run::with(SchedulerOptions {
+        by_build: true,
+        ..SchedulerOptions::default()
+    });
+    for (executor, lacks) in [(ADA, vec![1, 2]), (BOB, vec![0, 2])] {
+        run.handle(Input::Joined {
+            executor,
+            place: place(executor),
+            credit: 8,
+            slots: None,
+            max_heavy: 1,
+            lacks,
+        });
+    }
+    let of_build = |entry: Entry| Entry {
+        build: entry.id.0 as u32 % 3,
+        ..entry
+    };
+    run.find_last(plain(0..6).into_iter().map(of_build).collect());
+    let is_stuck = |run: &Run| run.all.iter().any(|it| matches!(it, Effect::Stuck { .. }));
+    let mut ran = Vec::new();
+    while let Some((executor, lease)) = run.open.pop() {
+        assert!(!is_stuck(&run));
+        ran.push((executor, lease.test.0));
+        let ending = LeaseResult::Judged(judged(Outcome::Pass, 10));
+        run.report(
+            executor,
+            ExecutorEventKind::Finished {
+                lease: lease.id,
+                ending,
+            },
+        );
+    }
+    ran.sort();
+    assert_eq!(ran, [(ADA, 0), (ADA, 3), (BOB, 1), (BOB, 4)]);
+    assert!(is_stuck(&run));
+}

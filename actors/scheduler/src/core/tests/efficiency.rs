@@ -138,6 +138,7 @@ impl World {
             let place = machine.place;
             self.handle(Input::Joined {
                 executor,
+                lacks: Vec::new(),
                 place,
                 credit,
                 slots: Some(machine.slots),

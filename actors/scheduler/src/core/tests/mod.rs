@@ -187,6 +187,7 @@ impl Run {
     fn join_at(&mut self, place: Place, executor: ExecutorId, credit: usize) -> Effects {
         self.handle(Input::Joined {
             executor,
+            lacks: Vec::new(),
             place,
             credit,
             slots: None,

@@ -87,6 +87,7 @@ fn tests_beyond_the_reported_slots_of_a_peer_are_taken_over() {
         let mut run = Run::new();
         run.handle(Input::Joined {
             executor: ADA,
+            lacks: Vec::new(),
             place: place(ADA),
             credit: 9,
             slots,

@@ -186,6 +186,7 @@ impl World {
         );
         self.handle(Input::Joined {
             executor,
+            lacks: Vec::new(),
             place,
             credit,
             slots: None,
@@ -400,6 +401,7 @@ impl World {
                     let id = CaseId(self.known * 3);
                     self.groups.extend(group.map(|group| (id, group)));
                     entries.push(Entry {
+                        build: 0,
                         priority: None,
                         id,
                         slow,
@@ -673,6 +675,7 @@ fn go_through_one_by_one(thousands: u64) {
     core.handle(Instant::now(), Input::AllFound, &mut effects);
     let joined = Input::Joined {
         executor: HERE,
+        lacks: Vec::new(),
         place: Place::Local,
         credit: 16,
         slots: None,

@@ -6,6 +6,7 @@ const anyRan = machines.some((machine) => machine.slots.length > 0);
 
 /** The views that have something to show. The first one is open at the start. */
 const VIEWS = [
+  data.matrix && { key: "matrix", title: "Configurations", show: matrixView },
   failures > 0 && {
     key: "failures",
     title: "Failures",

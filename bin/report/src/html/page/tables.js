@@ -1,4 +1,4 @@
-// The views that are tables: the slowest tests and directories, and test262.
+// The views that are tables: the slowest tests and directories, test262, and tests against configurations.
 
 /**
  * A card with a table that shows its first rows, and more on request.
@@ -128,5 +128,30 @@ function conformanceView(view) {
         features.toSorted((a, b) => failing(b) - failing(a)),
       ),
     ),
+  );
+}
+
+function matrixView(view) {
+  const { columns, groups } = data.matrix;
+  const subject = ([variant, indices]) => {
+    const test = tests[indices.find((index) => index !== null)];
+    return [shortName(test), h("div.second", data.texts[variant])];
+  };
+  const verdict = (index) =>
+    index === null
+      ? h("span.muted", { title: "not run" }, "–")
+      : h("a", { href: address("tests", { test: index }), title: tests[index].message }, badge(tests[index].verdict));
+  const verdicts = columns.map(([title], column) => ({ title, cell: ([, indices]) => verdict(indices[column]) }));
+  fill(
+    view.element,
+    tableCard(
+      counted(columns.length, "configuration"),
+      [
+        { title: "Label", cell: ([label]) => label },
+        { title: "Tests", cell: ([, counts]) => counts },
+      ],
+      columns,
+    ),
+    groups.map(({ title, rows }) => tableCard(title, [{ title: "Test", cell: subject }, ...verdicts], rows)),
   );
 }

@@ -78,6 +78,10 @@ forms! {
         env_names: Vec<String>,
         /// The configuration under which the history keeps the results.
         configuration: String,
+        /// The operating system and the architecture of its machine, such as `linux-x86_64`.
+        platform: String,
+        /// The value of `--label`.
+        label: Option<String>,
         /// The number of job slots on its machine.
         jobs: usize,
         /// What chose its tests, apart from the shard: TESTS and filters, in a fixed order.
@@ -110,6 +114,8 @@ forms! {
         imported: bool,
         /// If `runner runs merge` has made it, the number of its parts. The other fields are those of the first one.
         merged: usize,
+        /// If these parts are of several configurations, their labels. The `detail` of each test then ends with one of them.
+        matrix: Vec<String>,
     }
 
     /// What a run was asked for. Options have their long names without the dashes, and values as in `runner.toml`.

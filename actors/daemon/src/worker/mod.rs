@@ -1,4 +1,4 @@
-//! A worker: the Work port without a daemon. It has no identity and no port, and works for the process that started it.
+//! A worker: the Work port without a daemon. It has no identity and no port, and works for one run.
 
 #![allow(
     clippy::disallowed_methods,
@@ -15,9 +15,10 @@ use std::time::{Duration, SystemTime};
 
 use actix::{Actor, Addr};
 use flotilla_messages::Extent;
+use flotilla_messages::port::work::WorkMessage;
 use flotilla_messages::wire::Hello;
-use flotilla_net::link::{self, ByteStream, Duplex, Link, PrivateSocket, broke, greet};
-use flotilla_net::pilot::{PilotError, PilotFile};
+use flotilla_net::join::JoinError;
+use flotilla_net::link::{self, ByteStream, Duplex, End, Link, PrivateSocket, Reception, greet};
 use flotilla_net::trust::TrustedKeys;
 use flotilla_net::trust::identity::Identity;
 use flotilla_os::files::lock_error;
@@ -27,13 +28,15 @@ use flotilla_sandbox::confine::guest_user;
 use flotilla_sandbox::limits::JobLimits;
 use tokio::net::unix::pipe;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
-use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
+pub use self::joining::Joining;
 use crate::lifecycle::{DaemonEvent, Stop};
 use crate::work::{
     self, ConfinementError, SweepInputs, WorkDependencies, WorkHandler, WorkSettings,
 };
+
+mod joining;
 
 /// How long a worker waits for the first part of the store: the worker of the last run may still be cleaning up.
 const LOCK_PATIENCE: Duration = Duration::from_millis(300);
@@ -41,27 +44,19 @@ const LOCK_PATIENCE: Duration = Duration::from_millis(300);
 const LOCK_RETRY: Duration = Duration::from_millis(10);
 /// How often old inputs are removed.
 const SWEEP_EVERY: Duration = Duration::from_secs(24 * 60 * 60);
-/// How long a pilot whose link has ended waits for another one. A runner pauses for at most 15 s before it dials again.
-const REDIAL_PATIENCE: Duration = Duration::from_secs(20);
 /// The maximum time for the last messages to be sent.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// See [`WorkSettings::hold_killed`].
 const HOLD_KILLED: Duration = Duration::from_millis(500);
 
 /// Where a worker finds its runner.
-#[derive(Clone, Debug)]
 pub enum RunnerAt {
     /// At the other end of standard input and output, which must be pipes or sockets.
     Stdio,
     /// The first process of this user that connects to a unix socket, which the worker creates at this path.
     Socket(PathBuf),
-    /// Where a [`PilotFile`] says.
-    Pilot {
-        /// The file.
-        file: PathBuf,
-        /// The number of this pilot in its run.
-        number: u32,
-    },
+    /// At an address to which the worker connects.
+    Address(Box<Joining>),
 }
 
 /// Why a worker has failed.
@@ -86,9 +81,9 @@ pub enum WorkerError {
         /// What went wrong.
         reason: String,
     },
-    /// A pilot cannot connect.
+    /// The worker cannot join.
     #[error(transparent)]
-    Pilot(#[from] PilotError),
+    Join(#[from] JoinError),
     /// The actor that serves the runner has died.
     #[error("internal error: the WorkHandler stopped unexpectedly")]
     Died,
@@ -231,57 +226,27 @@ impl WorkPort {
         let (place, stream) = match runner {
             RunnerAt::Stdio => ("standard input".into(), stdio()),
             RunnerAt::Socket(path) => (path.display().to_string(), accept(&path).await),
-            RunnerAt::Pilot { file, number } => return self.serve_as_pilot(&file, number).await,
+            RunnerAt::Address(joining) => return joining.serve(self).await,
         };
         let failed = |error: io::Error| WorkerError::Runner {
             place: place.clone(),
             reason: error.to_string(),
         };
         let mut stream = stream.map_err(failed)?;
-        match greet(&mut *stream, 0).await {
-            Ok(()) => self.serve(stream).await,
+        match greet(&mut *stream, "").await {
+            Ok(Reception::Begin) => drop(self.serve(stream).await),
+            Ok(Reception::Leave(_)) => {}
             Err(error) if has_left(&error) => {}
             Err(error) => return Err(failed(error)),
         }
         Ok(())
     }
 
-    /// Nobody starts a pilot again, and it may have waited for hours. So it connects again for as long as it is wanted.
-    async fn serve_as_pilot(&mut self, file: &Path, number: u32) -> Result<(), WorkerError> {
-        let (place, mut stream) = PilotFile::connect(file).await?;
-        match greet(&mut *stream, number).await {
-            Ok(()) => self.serve(stream).await,
-            Err(error) if has_left(&error) => return Ok(()),
-            Err(error) => {
-                let reason = match broke(&error) {
-                    link::End::Insecure(_) => "it does not accept this token".into(),
-                    end => end.to_string(),
-                };
-                return Err(WorkerError::Runner { place, reason });
-            }
-        }
-        while let Ok((_, mut stream)) = PilotFile::connect(file).await
-            && let Ok(Ok(())) = timeout(REDIAL_PATIENCE, greet(&mut *stream, number)).await
-        {
-            self.serve(stream).await;
-        }
-        Ok(())
-    }
-
-    /// Serves one link until it is closed.
-    async fn serve(&mut self, stream: Box<dyn ByteStream>) {
-        let (reader, writer) = tokio::io::split(stream);
-        let (open, closed) = oneshot::channel::<()>();
+    /// Serves one link until it ends. Returns how it has ended, if that is known.
+    async fn serve(&mut self, stream: Box<dyn ByteStream>) -> Option<End> {
         self.links += 1;
-        let stream = Box::new(Duplex::new(reader, writer, open));
-        Link::over(
-            self.links,
-            stream,
-            Rc::clone(&self.link),
-            self.handler.clone().recipient(),
-        );
-        // Nothing is ever sent: the channel closes when the link drops its stream.
-        let _ = closed.await;
+        let owner = self.handler.clone().recipient();
+        Link::<WorkMessage>::run_over(self.links, stream, Rc::clone(&self.link), owner).await
     }
 }
 

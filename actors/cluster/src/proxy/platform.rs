@@ -1,0 +1,23 @@
+//! The builds of a run that one kind of machine can run.
+
+use flotilla_messages::packet::Engine;
+use flotilla_store::engine::runs_on;
+
+/// What the machines of one architecture get. Most runs have one platform, with all their builds.
+#[derive(Clone, Debug)]
+pub struct Platform {
+    /// What the engines of its builds require of a machine.
+    pub engine: Engine,
+    /// The [builds](flotilla_messages::Entry::build) that these machines cannot run, and do not get.
+    pub lacks: Vec<u32>,
+}
+
+impl Platform {
+    /// Whether a machine of this architecture can run the platform's engines.
+    pub(super) fn fits(&self, arch: &str) -> bool {
+        match &self.engine {
+            Engine::Builtin => true,
+            Engine::Native(native) => runs_on(&native.arch, arch),
+        }
+    }
+}

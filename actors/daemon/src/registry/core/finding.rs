@@ -1,0 +1,203 @@
+//! How the registry finds peers without datagrams: it keeps their addresses, exchanges hints, and dials.
+
+use std::net::SocketAddr;
+use std::time::Instant;
+
+use flotilla_messages::Fingerprint;
+use flotilla_messages::hint::SignedHint;
+use flotilla_messages::port::status::{HintMessage, Serial};
+use flotilla_net::canonical;
+use flotilla_net::trust::identity::{AddressBook, AddressEntry};
+
+use super::{Effect, RegistryCore};
+use crate::registry::PeerRecord;
+
+/// The number of addresses that are kept of the links to one peer.
+const MAX_REACHED: usize = 2;
+/// The maximum number of dials of the search at a time.
+const MAX_DIALS: usize = 16;
+/// That number if links are bounded: each success displaces a neighbour.
+const MAX_DIALS_IF_BOUNDED: usize = 2;
+/// Up to this many records, a key keeps its entry when it loses trust. So a revoked machine still has its name, and one
+/// that is approved again is found.
+const MAX_TO_KEEP_DISTRUSTED: usize = 1024;
+
+impl RegistryCore {
+    /// Returns the address book if it has changed since the last call.
+    pub fn take_changed_book(&mut self) -> Option<AddressBook> {
+        if !std::mem::take(&mut self.book_has_changed) {
+            return None;
+        }
+        let kept = self.table.iter().filter(|(_, seen)| seen.has_entry());
+        Some(kept.map(|(key, seen)| (*key, seen.entry.clone())).collect())
+    }
+
+    pub(super) fn restore(&mut self, now: Instant, trusted: Vec<Fingerprint>, book: AddressBook) {
+        for (key, entry) in book {
+            self.table.change(now, key, |seen| seen.entry = entry);
+        }
+        for key in trusted {
+            self.search.trust(now, key);
+        }
+    }
+
+    pub(super) fn stop_finding(&mut self, now: Instant, key: Fingerprint) {
+        self.search.distrust(key);
+        if self.table.len() > MAX_TO_KEEP_DISTRUSTED {
+            self.change_entry(now, key, |entry| *entry = AddressEntry::default());
+            self.table.change(now, key, |seen| seen.hint = None);
+        }
+    }
+
+    /// Changes the entry of a key. Returns whether it differs from before.
+    pub(super) fn change_entry(
+        &mut self,
+        now: Instant,
+        key: Fingerprint,
+        change: impl FnOnce(&mut AddressEntry),
+    ) -> bool {
+        let mut differs = false;
+        self.table.change(now, key, |seen| {
+            let before = seen.entry.clone();
+            change(&mut seen.entry);
+            differs = seen.entry != before;
+        });
+        self.book_has_changed |= differs;
+        differs
+    }
+
+    /// Notes an address of a peer's Status port that rests on more than a hint.
+    pub(super) fn locate(&mut self, now: Instant, key: Fingerprint, address: SocketAddr) {
+        let address = canonical(address);
+        let mut is_new = false;
+        self.change_entry(now, key, |entry| {
+            is_new = !entry.reached.contains(&address);
+            entry.reached.retain(|known| *known != address);
+            entry.reached.insert(0, address);
+            entry.reached.truncate(MAX_REACHED);
+        });
+        if is_new {
+            self.search.begin(now, key);
+        }
+    }
+
+    /// Tells a new neighbour where this machine is, and where it sees the neighbour.
+    pub(super) fn greet(&mut self, key: Fingerprint, at: SocketAddr, effects: &mut Vec<Effect>) {
+        let host = at.ip().to_canonical();
+        self.search.linked(key, host);
+        effects.push(self.own_hint_for(key));
+        effects.push(Effect::Tell(key, HintMessage::SeenAt(host)));
+    }
+
+    fn own_hint_for(&self, neighbour: Fingerprint) -> Effect {
+        let hints = vec![self.own_hint.signed().clone()];
+        Effect::Tell(neighbour, HintMessage::Hints(hints))
+    }
+
+    pub(super) fn hint_message(
+        &mut self,
+        now: Instant,
+        from: Fingerprint,
+        message: HintMessage,
+        effects: &mut Vec<Effect>,
+    ) {
+        match message {
+            HintMessage::SeenAt(host) => self.own_hint.seen_at(host.to_canonical()),
+            HintMessage::Want(wanted) => {
+                let hints: Vec<_> = wanted.iter().filter_map(|it| self.newer_hint(it)).collect();
+                if !hints.is_empty() {
+                    effects.push(Effect::Tell(from, HintMessage::Hints(hints)));
+                }
+            }
+            HintMessage::Hints(hints) => {
+                for hint in hints {
+                    self.take_hint(now, from, hint);
+                }
+                // The neighbour's own hint may be the first word of its Work port.
+                self.check(now, from, effects);
+            }
+        }
+    }
+
+    fn newer_hint(&self, known: &Serial) -> Option<SignedHint> {
+        let held = self.table.get(&known.issuer)?.hint.as_ref()?;
+        let is_wanted = self.search.trusts(known.issuer) && held.hint.serial > known.serial;
+        is_wanted.then(|| held.clone())
+    }
+
+    /// Takes a hint from a neighbour, unless it is forged, stale, or of a key that is not trusted.
+    fn take_hint(&mut self, now: Instant, from: Fingerprint, signed: SignedHint) {
+        let Some(issuer) = signed.issuer() else {
+            return;
+        };
+        // A neighbour is trusted, even if the registry has not heard that decision yet.
+        let is_own_word = issuer == from;
+        if !is_own_word && !self.search.trusts(issuer) {
+            return;
+        }
+        // What a machine says over its own link is never stale, even if its clock and its serials went back.
+        let known = self.table.get(&issuer).map_or(0, |seen| seen.entry.serial);
+        if (!is_own_word && signed.hint.serial <= known) || !signed.verify() {
+            log::debug!("{from} has sent a stale or forged hint of {issuer}");
+            return;
+        }
+
+        // Many machines have the same address on a bridge for containers, where this one would dial itself.
+        let own_port = self.own_hint.signed().hint.status_port;
+        let mut hinted = signed.hint.status_addresses();
+        hinted.retain(|at| at.port() != own_port || !self.own_hint.has_interface(at.ip()));
+        self.change_entry(now, issuer, |entry| {
+            entry.name = signed.hint.name.shown();
+            entry.serial = signed.hint.serial;
+            entry.hinted = hinted;
+        });
+        let link = self.table.get(&issuer).and_then(|seen| seen.hello.as_ref());
+        match link {
+            Some(&(mut address, _)) if is_own_word => {
+                address.set_port(signed.hint.status_port);
+                self.locate(now, issuer, address);
+            }
+            _ => self.search.begin(now, issuer),
+        }
+        self.table
+            .change(now, issuer, |seen| seen.hint = Some(signed));
+    }
+
+    /// Does what is due for the search, and for this machine's own hint.
+    pub(super) fn find(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        if self.own_hint.renew() {
+            let neighbours = self.table.linked().into_iter();
+            effects.extend(neighbours.map(|key| self.own_hint_for(key)));
+        }
+        let max_dials = if self.bounded {
+            MAX_DIALS_IF_BOUNDED
+        } else {
+            MAX_DIALS
+        };
+        let mut free = max_dials.saturating_sub(self.search.count_dials());
+        let unknown = PeerRecord::default();
+        for key in self.search.due(now) {
+            let seen = self.table.get(&key).unwrap_or(&unknown);
+            if seen.is_linked() || seen.announced().is_some() {
+                self.search.end(key);
+            } else if seen.is_spare() {
+                self.neighbours.offer(now, key, seen);
+                self.search.end(key);
+            } else if free > 0 {
+                let addresses = self.search.take_addresses(now, &seen.entry);
+                if !addresses.is_empty() {
+                    free -= 1;
+                    self.search.dialled(key);
+                    self.neighbours.remove(key);
+                    effects.push(Effect::Dial { key, addresses });
+                }
+            }
+        }
+        if let Some((neighbour, wanted)) = self.search.request(now, &self.table) {
+            effects.push(Effect::Tell(neighbour, HintMessage::Want(wanted)));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,87 @@
+//! A worker that connects to its runner, and does so again for as long as the run may need it.
+
+use std::time::Duration;
+
+use flotilla_messages::port::work::RUN_IS_OVER;
+use flotilla_net::join::{JoinError, JoinKeys};
+use flotilla_net::link::{End, Reception, greet};
+use flotilla_os::host_name;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{WorkPort, WorkerError};
+
+/// The pause between two attempts to reach the runner.
+const PAUSE: Duration = Duration::from_millis(500);
+/// How long a worker waits for the answer to its greeting before it connects again. Nothing is sent meanwhile, so it
+/// would not notice that a router has dropped the connection.
+const GREETING_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How a worker joins a run.
+pub struct Joining {
+    /// The addresses of the runner, each `HOST:PORT`; all are tried at once.
+    pub addresses: Vec<String>,
+    /// The keys of the run.
+    pub keys: JoinKeys,
+    /// A word that no other worker of the run has. By it the runner knows a worker that comes back.
+    pub id: String,
+    /// How long the worker looks for the runner: at first, and after each lost connection.
+    pub wait: Duration,
+    /// Shows a line to the user.
+    pub tell: fn(&str),
+}
+
+impl Joining {
+    /// Works for the runner until it has no more use for this worker, or cannot be found.
+    pub(super) async fn serve(self, port: &mut WorkPort) -> Result<(), WorkerError> {
+        let greeting = format!("{} {}", self.id, host_name());
+        let mut has_met = false;
+        let mut is_told = false;
+        let mut since = Instant::now();
+        let reason = loop {
+            let (address, mut stream) = match self.keys.connect(&self.addresses).await {
+                Ok(connected) => connected,
+                // The next run has taken the address.
+                Err(JoinError::OtherRun(_)) if has_met => break RUN_IS_OVER.to_owned(),
+                Err(error @ JoinError::OtherRun(_)) => return Err(error.into()),
+                Err(error) if since.elapsed() >= self.wait => {
+                    let seconds = self.wait.as_secs();
+                    break format!(
+                        "found no runner in {seconds} s, so the run may be over: {error}"
+                    );
+                }
+                Err(error) => {
+                    if !std::mem::replace(&mut is_told, true) {
+                        let seconds = self.wait.as_secs();
+                        (self.tell)(&format!("{error}; trying for {seconds} s (--join-wait)"));
+                    }
+                    sleep(PAUSE).await;
+                    continue;
+                }
+            };
+            has_met = true;
+            match timeout(GREETING_TIMEOUT, greet(&mut *stream, &greeting)).await {
+                Ok(Ok(Reception::Leave(reason))) => break reason,
+                Ok(Ok(Reception::Begin)) => {
+                    (self.tell)(&format!("working for the runner at {address}"));
+                    match port.serve(stream).await {
+                        Some(end) if is_final(&end) => break RUN_IS_OVER.to_owned(),
+                        Some(end) => (self.tell)(&format!("{end}; connecting again")),
+                        None => {}
+                    }
+                }
+                Ok(Err(error)) => log::debug!("the greeting has failed: {error}"),
+                Err(_) => log::debug!("the runner does not need this worker yet"),
+            }
+            is_told = false;
+            since = Instant::now();
+            sleep(PAUSE).await;
+        };
+        (self.tell)(&reason);
+        Ok(())
+    }
+}
+
+/// Whether a link has ended because the runner is done with this worker. Either end may be the first to say so.
+fn is_final(end: &End) -> bool {
+    matches!(end, End::Closed(reason) | End::ByeByPeer(reason) if reason == RUN_IS_OVER)
+}

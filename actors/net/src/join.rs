@@ -1,0 +1,310 @@
+//! How a worker joins a run: it connects to the runner, at any time and from anywhere, with one secret that both have.
+//!
+//! Both ends derive the same two keys from the secret and the run's id, one for the runner and one for all its workers.
+//! Each end of the TLS connection accepts only the other's key. The secret itself is never sent.
+
+#![allow(
+    clippy::disallowed_methods,
+    reason = "the user names the file of a secret, and its mode is checked when it is read"
+)]
+
+use std::ffi::OsStr;
+use std::fs::File;
+use std::io::{self, Read, Write};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use ed25519_dalek::SigningKey;
+use flotilla_messages::Fingerprint;
+use flotilla_messages::JOIN_SECRET_VARIABLE as VARIABLE;
+use flotilla_messages::inputs::Digest;
+use flotilla_os::files::private_options;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+use zeroize::Zeroizing;
+
+use crate::link::{Admission, ByteStream, End, SecureListener, Tls, TlsError, dialled};
+use crate::trust::TrustedKeys;
+
+/// The maximum time for a connection and its handshake.
+pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The minimum length of a secret in characters. Whoever can connect to a runner learns its public key, and can then try
+/// secrets at any speed.
+pub const MIN_SECRET_LENGTH: usize = 32;
+/// The maximum size of a secret's file in bytes.
+const MAX_FILE_BYTES: u64 = 4096;
+
+/// The secret that a runner and its workers share. Wiped from memory when dropped.
+pub struct JoinSecret(Zeroizing<String>);
+
+/// Why there is no secret. No message has any part of one.
+#[derive(Debug, thiserror::Error)]
+pub enum SecretError {
+    /// Neither the variable nor a file is given.
+    #[error(
+        "there is no secret: set {VARIABLE}, or name a file with --join-secret-file; `runner worker --new-secret` makes one"
+    )]
+    Missing,
+    /// The secret could be guessed.
+    #[error(
+        "the secret in {0} has fewer than {MIN_SECRET_LENGTH} characters; `runner worker --new-secret` makes one"
+    )]
+    Short(String),
+    /// The file cannot be read.
+    #[error("cannot read the secret in {}: {source}", path.display())]
+    File {
+        /// The file.
+        path: PathBuf,
+        /// The system's error.
+        source: io::Error,
+    },
+    /// The file is not private.
+    #[error("other users have access to the secret in {}: its mode must be 0600", .0.display())]
+    Exposed(PathBuf),
+    /// The system has no random numbers.
+    #[error("cannot make a secret: {0}")]
+    Random(#[from] getrandom::Error),
+    /// The keys cannot be used.
+    #[error(transparent)]
+    Tls(#[from] TlsError),
+}
+
+impl JoinSecret {
+    /// Makes a secret of 64 hexadecimal digits.
+    ///
+    /// # Errors
+    /// [`SecretError::Random`]
+    pub fn generate() -> Result<Self, SecretError> {
+        let mut bytes = [0; Digest::SIZE];
+        getrandom::fill(&mut bytes)?;
+        Ok(Self(Digest(bytes).to_string().into()))
+    }
+
+    /// Returns the secret in this `file`, or else in the value of the `variable`. Blanks around it do not count.
+    ///
+    /// # Errors
+    /// [`SecretError`]
+    pub fn find(file: Option<&Path>, variable: Option<&OsStr>) -> Result<Self, SecretError> {
+        let (text, place) = match (file, variable) {
+            (Some(path), _) => (read_private(path)?, path.display().to_string()),
+            // A service for CI gives a pull request from a fork an empty variable.
+            (None, Some(value)) if !value.is_empty() => {
+                (value.to_string_lossy().into_owned().into(), VARIABLE.into())
+            }
+            (None, _) => return Err(SecretError::Missing),
+        };
+        let secret = text.trim();
+        if secret.chars().count() < MIN_SECRET_LENGTH {
+            return Err(SecretError::Short(place));
+        }
+        Ok(Self(secret.to_owned().into()))
+    }
+
+    /// Returns the secret itself.
+    pub fn expose(&self) -> &str {
+        &self.0
+    }
+
+    /// Creates a file with the secret and the mode 0600.
+    ///
+    /// # Errors
+    /// The file exists, or cannot be written.
+    pub fn write(&self, path: &Path) -> io::Result<()> {
+        let mut file = private_options().write(true).create_new(true).open(path)?;
+        file.write_all(self.0.as_bytes())
+    }
+
+    /// Derives the keys of the run with this id, which may be empty.
+    ///
+    /// # Errors
+    /// [`SecretError::Tls`]
+    pub fn keys(&self, id: &str) -> Result<JoinKeys, SecretError> {
+        // The length keeps the end of the secret from passing for the start of the id.
+        let material = Zeroizing::new(format!("{}:{}{id}", self.0.len(), self.expose()));
+        let key =
+            |context| SigningKey::from_bytes(&blake3::derive_key(context, material.as_bytes()));
+        let runner = key("flotilla 2026 join v1 runner");
+        let worker = key("flotilla 2026 join v1 worker");
+        Ok(JoinKeys {
+            runner: tls(&runner, &worker)?,
+            worker: tls(&worker, &runner)?,
+        })
+    }
+}
+
+fn read_private(path: &Path) -> Result<Zeroizing<String>, SecretError> {
+    let failed = |source| SecretError::File {
+        path: path.into(),
+        source,
+    };
+    let file = File::open(path).map_err(failed)?;
+    let text = io::read_to_string((&file).take(MAX_FILE_BYTES)).map_err(failed)?;
+    if file.metadata().map_err(failed)?.mode() & 0o077 != 0 {
+        return Err(SecretError::Exposed(path.into()));
+    }
+    Ok(text.into())
+}
+
+fn tls(own: &SigningKey, other: &SigningKey) -> Result<Tls, TlsError> {
+    let other = Fingerprint::from_key(&other.verifying_key());
+    Tls::new(own, Admission::TrustedKeys(TrustedKeys::from_iter([other])))
+}
+
+/// The keys of one run.
+#[derive(Clone)]
+pub struct JoinKeys {
+    runner: Tls,
+    worker: Tls,
+}
+
+/// Why a worker has no connection.
+#[derive(Debug, thiserror::Error)]
+pub enum JoinError {
+    /// A runner answers at this address, and no other.
+    #[error("the runner at {0} has another secret, or another --join-id")]
+    OtherRun(String),
+    /// No address leads to a runner; each with the reason.
+    #[error("cannot reach the runner at {}", .0.join("; at "))]
+    Unreachable(Vec<String>),
+}
+
+impl JoinKeys {
+    /// Opens the runner's port, by default any port of all addresses.
+    ///
+    /// # Errors
+    /// The address cannot be bound.
+    pub fn listen(&self, address: Option<SocketAddr>) -> io::Result<SecureListener> {
+        let bind = |address| SecureListener::bind(address, self.runner.clone());
+        match address {
+            Some(address) => bind(address),
+            None => bind((Ipv6Addr::UNSPECIFIED, 0).into())
+                .or_else(|_| bind((Ipv4Addr::UNSPECIFIED, 0).into())),
+        }
+    }
+
+    /// Dials all these addresses at once, each `HOST:PORT`. Returns the first at which the runner proves its key.
+    ///
+    /// # Errors
+    /// [`JoinError`]
+    pub async fn connect(
+        &self,
+        addresses: &[String],
+    ) -> Result<(String, Box<dyn ByteStream>), JoinError> {
+        let mut dials = JoinSet::new();
+        for address in addresses.iter().cloned() {
+            let tls = self.worker.clone();
+            dials.spawn_local(async move {
+                let dialled = timeout(CONNECT_TIMEOUT, dial(&address, &tls)).await;
+                let silence = || Err(End::Unreachable("no answer".into()));
+                (address, dialled.unwrap_or_else(|_| silence()))
+            });
+        }
+        let mut failures = Vec::new();
+        let mut other_run = None;
+        while let Some(Ok((address, result))) = dials.join_next().await {
+            match result {
+                Ok(stream) => return Ok((address, stream)),
+                Err(end) if end.is_unknown_key() => other_run = Some(address),
+                Err(End::Unreachable(reason)) => failures.push(format!("{address}: {reason}")),
+                Err(end) => failures.push(format!("{address}: {end}")),
+            }
+        }
+        Err(other_run.map_or(JoinError::Unreachable(failures), JoinError::OtherRun))
+    }
+}
+
+/// Tries the addresses of a host name in turn. Returns how the last one failed if all do.
+async fn dial(address: &str, tls: &Tls) -> Result<Box<dyn ByteStream>, End> {
+    let found = tokio::net::lookup_host(address)
+        .await
+        .map_err(|error| End::Unreachable(error.to_string()))?;
+    let mut last = End::Unreachable("it has no address".into());
+    for address in found {
+        match dialled(address.into(), None, tls).await {
+            Ok(secured) => return Ok(secured.stream),
+            Err(end) if end.is_unknown_key() => return Err(end),
+            Err(end) => last = end,
+        }
+    }
+    Err(last)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+
+    const SECRET: &str = "0123456789abcdefghijklmnopqrstuv";
+
+    fn keys(secret: &str, id: &str) -> JoinKeys {
+        let secret = JoinSecret::find(None, Some(secret.as_ref())).unwrap();
+        secret.keys(id).unwrap()
+    }
+
+    /// Returns whether the worker accepts the runner, and whether the runner accepts the worker.
+    async fn meet(runner: JoinKeys, worker: JoinKeys) -> (Result<(), JoinError>, bool) {
+        let listener = runner
+            .listen(Some((Ipv4Addr::LOCALHOST, 0).into()))
+            .unwrap();
+        let addresses = [
+            "127.0.0.1:1".into(),
+            listener.address().unwrap().to_string(),
+        ];
+        let accepted = async { listener.next().await.unwrap().1.await.is_ok() };
+        let (joined, accepted) = tokio::join!(worker.connect(&addresses), accepted);
+        (joined.map(drop), accepted)
+    }
+
+    #[actix_rt::test]
+    async fn only_the_same_secret_with_the_same_id_is_admitted_at_either_end() {
+        let met = meet(keys(SECRET, "17"), keys(&format!(" {SECRET}\n"), "17")).await;
+        assert!(matches!(met, (Ok(()), true)));
+        let others = [
+            (SECRET, "18"),
+            (&SECRET.to_uppercase(), "17"),
+            (&format!("{SECRET}1"), "7"),
+        ];
+        for (secret, id) in others {
+            let met = meet(keys(SECRET, "17"), keys(secret, id)).await;
+            assert!(
+                matches!(met, (Err(JoinError::OtherRun(_)), false)),
+                "{met:?}"
+            );
+        }
+        // A stranger who has seen the runner's public key accepts it, but has another key itself.
+        let known = SigningKey::from_bytes(&blake3::derive_key(
+            "flotilla 2026 join v1 runner",
+            format!("32:{SECRET}").as_bytes(),
+        ));
+        let mut stranger = keys(SECRET, "");
+        stranger.worker = tls(&SigningKey::from_bytes(&[1; 32]), &known).unwrap();
+        assert!(matches!(
+            meet(keys(SECRET, ""), stranger).await,
+            (Ok(()), false)
+        ));
+    }
+
+    #[test]
+    fn a_secret_must_be_long_and_its_file_private() {
+        let find = |text: &str| JoinSecret::find(None, Some(text.as_ref())).err();
+        assert!(matches!(find(""), Some(SecretError::Missing)));
+        assert!(matches!(
+            find(&format!("{} ", &SECRET[1..])),
+            Some(SecretError::Short(_))
+        ));
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("secret");
+        let made = JoinSecret::generate().unwrap();
+        made.write(&path).unwrap();
+        let read = JoinSecret::find(Some(&path), Some(SECRET.as_ref())).unwrap();
+        assert_eq!(read.expose(), made.expose());
+        std::fs::set_permissions(&path, PermissionsExt::from_mode(0o640)).unwrap();
+        assert!(matches!(
+            JoinSecret::find(Some(&path), None),
+            Err(SecretError::Exposed(_))
+        ));
+    }
+}

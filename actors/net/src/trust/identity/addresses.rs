@@ -1,0 +1,113 @@
+//! The address book: the names of other machines and where they were, kept across restarts.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use flotilla_messages::Fingerprint;
+use serde::{Deserialize, Serialize};
+
+use super::files::{self, PUBLIC};
+use super::{Home, HomeError};
+
+/// The entries of all machines, by key.
+pub type AddressBook = BTreeMap<Fingerprint, AddressEntry>;
+
+/// What is kept of one machine. The addresses are those of its Status port, the likeliest first.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct AddressEntry {
+    /// What it calls itself.
+    pub name: Option<String>,
+    /// Where it has proved its key to this machine, or where a person has said that it is.
+    pub reached: Vec<SocketAddr>,
+    /// Where its latest hint says that it is.
+    pub hinted: Vec<SocketAddr>,
+    /// The serial of that hint; 0 if there was none.
+    pub serial: u64,
+}
+
+impl Home {
+    /// Reads the address book. A damaged one counts as empty, with a warning: peers bring its content back.
+    pub fn address_book(&self) -> AddressBook {
+        let path = self.address_file();
+        let read = std::fs::read(&path).and_then(|bytes| parse(&bytes));
+        read.unwrap_or_else(|error| {
+            if error.kind() != io::ErrorKind::NotFound {
+                log::warn!("ignoring {}: {error}", path.display());
+            }
+            AddressBook::new()
+        })
+    }
+
+    /// Replaces the address book. Only the running daemon may do so.
+    ///
+    /// # Errors
+    /// [`HomeError`] when it cannot be written.
+    pub fn store_address_book(&self, book: &AddressBook) -> Result<(), HomeError> {
+        let path = self.address_file();
+        let by_text: BTreeMap<_, _> = book.iter().map(|(key, it)| (key.to_string(), it)).collect();
+        let bytes = serde_json::to_vec_pretty(&by_text).map_err(io::Error::from);
+        files::replace(
+            &path,
+            &bytes.map_err(HomeError::io("write", &path))?,
+            PUBLIC,
+        )
+    }
+
+    /// Returns the `HOST[:PORT]` by which a person has named this key's machine to `peerd pair`.
+    pub fn host_of(&self, key: &Fingerprint) -> Option<String> {
+        let text = std::fs::read_to_string(self.host_file(key)).ok()?;
+        Some(text.trim().to_owned())
+    }
+
+    /// Remembers the `HOST[:PORT]` of a key's machine, whose name may lead to another address later.
+    ///
+    /// # Errors
+    /// [`HomeError`] when that cannot be written.
+    pub fn remember_host(&self, key: &Fingerprint, host: &str) -> Result<(), HomeError> {
+        let _lock = self.lock()?;
+        files::replace(&self.host_file(key), format!("{host}\n").as_bytes(), PUBLIC)
+    }
+
+    fn address_file(&self) -> PathBuf {
+        self.path().join("data/addresses.json")
+    }
+
+    fn host_file(&self, key: &Fingerprint) -> PathBuf {
+        self.path().join("data").join(format!("{key}.host"))
+    }
+}
+
+fn parse(bytes: &[u8]) -> io::Result<AddressBook> {
+    let by_text: BTreeMap<String, AddressEntry> = serde_json::from_slice(bytes)?;
+    let mut book = AddressBook::new();
+    for (key, entry) in by_text {
+        book.insert(key.parse().map_err(io::Error::other)?, entry);
+    }
+    Ok(book)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_book_is_read_as_it_was_written_and_a_damaged_one_is_empty() {
+        let dir = tempfile::tempdir().unwrap();
+        let home = Home::at(dir.path());
+        home.setup().unwrap();
+        let entry = AddressEntry {
+            name: Some("bob".into()),
+            reached: vec!["[fe80::1%2]:9994".parse().unwrap()],
+            hinted: vec!["10.0.0.2:9994".parse().unwrap()],
+            serial: u64::MAX,
+        };
+        let book = AddressBook::from([(Fingerprint([1; 32]), entry)]);
+        home.store_address_book(&book).unwrap();
+        assert_eq!(home.address_book(), book);
+        std::fs::write(home.address_file(), "{\"bob\": {}}").unwrap();
+        assert_eq!(home.address_book(), AddressBook::new());
+    }
+}

@@ -1,0 +1,97 @@
+//! What a worker is sent: differences of rebuilt files, and only the builds that fit it.
+
+use std::fs;
+use std::path::PathBuf;
+
+use super::command;
+use support::{Fixture, Ran, runner_path, says};
+
+const SIZE: usize = 3 << 20;
+
+/// Runs a tree on a worker. Returns the run, and the number of bytes that the worker got.
+fn on_worker(tree: &Fixture, home: &Fixture, args: &[&str]) -> (Ran, usize) {
+    let dir = home.root().display().to_string();
+    let launch = format!(
+        "--launch=tee {dir}/sent | {} worker -j1 --store={dir}/store",
+        runner_path()
+    );
+    let mut runner = command(&tree.root(), &home.root(), &[&launch, "--local-jobs=0"]);
+    let ran = Ran(runner.args(args).output().unwrap());
+    (ran, fs::read(home.path("sent")).unwrap().len())
+}
+
+/// Returns the files below a directory that have at least [`SIZE`] bytes.
+fn large_files(dir: PathBuf) -> Vec<PathBuf> {
+    let Ok(entries) = fs::read_dir(&dir) else {
+        let is_large = dir.metadata().is_ok_and(|it| it.len() >= SIZE as u64);
+        return Vec::from_iter(is_large.then_some(dir));
+    };
+    entries
+        .flat_map(|it| large_files(it.unwrap().path()))
+        .collect()
+}
+
+#[test]
+fn a_rebuilt_file_travels_as_a_difference_unless_its_base_is_damaged_or_gone() {
+    let tree = Fixture::new();
+    let home = Fixture::new();
+    let file = tree.path("test/mjsunit/engine.bin");
+    let mut engine = vec![0; SIZE];
+    fastrand::Rng::with_seed(1).fill(&mut engine);
+    let mut rebuilt_and_sent = || {
+        engine.splice(SIZE / 2..SIZE / 2, [0; 32]);
+        engine.iter_mut().step_by(500).for_each(|byte| *byte ^= 32);
+        tree.file("test/mjsunit/engine.bin", &engine);
+        let sum = tree.shell(&format!("cksum < {}", file.display())).stdout;
+        let sum = String::from_utf8(sum).unwrap();
+        tree.test(
+            "a",
+            &format!(
+                "[ \"$(cksum < test/mjsunit/engine.bin)\" = '{}' ]",
+                sum.trim()
+            ),
+        );
+        let (ran, sent) = on_worker(&tree, &home, &[]);
+        says(&ran, 0, &["1 passed"]);
+        assert_eq!(large_files(home.path("cache/flotilla/bases")).len(), 1);
+        sent
+    };
+    assert!(rebuilt_and_sent() > SIZE);
+    assert!(rebuilt_and_sent() < SIZE / 10);
+
+    let flip: fn(PathBuf) = |file| {
+        let mut bytes = fs::read(&file).unwrap();
+        bytes[SIZE / 3] ^= 1;
+        fs::write(file, bytes).unwrap();
+    };
+    for dir in ["store/0/blobs", "cache/flotilla/bases"] {
+        for harm in [flip, |file| fs::remove_file(file).unwrap()] {
+            large_files(home.path(dir)).into_iter().for_each(harm);
+            assert!(rebuilt_and_sent() > SIZE, "{dir}");
+            assert!(rebuilt_and_sent() < SIZE / 10, "{dir}");
+        }
+    }
+}
+
+#[test]
+fn a_worker_gets_the_build_that_fits_it_and_the_run_says_that_the_other_is_left() {
+    /// The place of the architecture in an ELF file, and the number of one on which nobody runs these tests.
+    const MACHINE: (usize, u8) = (18, 243);
+    let tree = Fixture::with(&[("a", "exit 0"), ("b", "exit 0")]);
+    let home = Fixture::new();
+    for build in ["own", "foreign"] {
+        support::copy(&tree.path("out"), &tree.path(&format!("builds/{build}")));
+    }
+    let mut foreign = fs::read("/bin/true").unwrap();
+    foreign[MACHINE.0] = MACHINE.1;
+    let mut padding = vec![0; SIZE];
+    fastrand::Rng::with_seed(1).fill(&mut padding);
+    tree.program("builds/foreign/d8", [foreign, padding].concat());
+    let (ran, sent) = on_worker(&tree, &home, &["--outdir=builds/foreign,builds/own"]);
+    says(
+        &ran,
+        5,
+        &["2 passed", "2 not run", "a build for another platform"],
+    );
+    assert!(sent < SIZE, "{sent}");
+}

@@ -1,0 +1,167 @@
+//! `--listen` and `runner worker --join`, on loopback. `faults::networks` has workers behind NAT.
+
+use std::io::{self, Write};
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::sync::mpsc::{Receiver, channel};
+
+use super::{ALL_PASSED, Running, command, is_as_here, sleepers};
+use support::{Fixture, Ran, runner_path, says};
+
+const VARIABLE: &str = "FLOTILLA_JOIN_SECRET";
+const SECRET: &str = "a secret of more than thirty-two characters";
+const LISTEN: &str = "--listen=127.0.0.1:0";
+
+/// Starts a run that listens, and returns it with its address.
+fn listening(root: &Path, home: &Fixture, args: &[&str]) -> (Running, String) {
+    let mut runner = command(root, &home.root(), args);
+    runner.env(VARIABLE, SECRET);
+    let run = Running::until(runner, "listening for workers at ");
+    let address = run.seen.split_whitespace().last().unwrap().to_owned();
+    (run, address)
+}
+
+fn worker(home: &Fixture, address: &str, args: &[&str]) -> Command {
+    let mut worker = Command::new(runner_path());
+    worker
+        .args(["worker", "-j2", "--join", address])
+        .env(VARIABLE, SECRET);
+    support::add_words(&mut worker, args)
+        .env("XDG_CACHE_HOME", home.path("cache"))
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
+    worker
+}
+
+fn ended(child: Child) -> Ran {
+    Ran(child.wait_with_output().unwrap())
+}
+
+#[test]
+fn the_reports_are_those_of_a_local_run_and_the_worker_ends_with_it() {
+    let home = Fixture::new();
+    let run = |root: &Path, args: &[&str]| {
+        if !args.contains(&LISTEN) {
+            return Ran(command(root, &home.root(), args).output().unwrap());
+        }
+        let (run, address) = listening(root, &home, args);
+        let worker = worker(&home, &address, &[]).output().unwrap();
+        says(&Ran(worker), 0, &["the run is over"]);
+        run.end()
+    };
+    is_as_here(run, &[LISTEN]);
+}
+
+/// Passes connections on to `to`. Returns its own address, and each connection that it accepts.
+fn relay(to: String) -> (String, Receiver<TcpStream>) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let (accepted, connections) = channel();
+    std::thread::spawn(move || {
+        for near in listener.incoming().flatten() {
+            let Ok(far) = TcpStream::connect(&to) else {
+                return;
+            };
+            for (from, to) in [(&near, &far), (&far, &near)] {
+                let [mut from, mut to] = [from, to].map(|end| end.try_clone().unwrap());
+                std::thread::spawn(move || {
+                    let _ = io::copy(&mut from, &mut to);
+                    let _ = to.shutdown(Shutdown::Both);
+                });
+            }
+            let _ = accepted.send(near);
+        }
+    });
+    (address, connections)
+}
+
+#[test]
+fn a_worker_comes_back_after_a_lost_connection() {
+    let tree = sleepers();
+    let home = Fixture::new();
+    let (mut run, address) = listening(&tree.root(), &home, &[LISTEN, "--local-jobs=0"]);
+    let (address, connections) = relay(address);
+    let worker = worker(&home, &address, &[]).spawn().unwrap();
+    run.wait_for(": pass");
+    connections
+        .recv()
+        .unwrap()
+        .shutdown(Shutdown::Both)
+        .unwrap();
+    says(&run.end(), 0, &[ALL_PASSED, "joined again"]);
+    says(&ended(worker), 0, &["connecting again", "the run is over"]);
+}
+
+#[test]
+fn strangers_and_workers_of_other_runs_are_refused_and_the_run_goes_on() {
+    let tree = Fixture::with(&[("a", "exit 0")]);
+    let home = Fixture::new();
+    let (run, address) = listening(
+        &tree.root(),
+        &home,
+        &[LISTEN, "--local-jobs=0", "--join-id=7"],
+    );
+    flotilla_os::machine::allow_open_files(4096);
+    let mut strangers = Vec::new();
+    for number in 0..1000 {
+        let mut stranger = TcpStream::connect(&address).unwrap();
+        // Most say nothing, and hold their places. The runner may have closed the connection already.
+        if number % 10 == 0 {
+            let _ = stranger.write_all(b"\nflotilla-worker 1 eve\n");
+        }
+        strangers.push(stranger);
+    }
+    let other_secret = format!("{VARIABLE}={SECRET}!");
+    for args in [&["--join-id=8"][..], &[], &["--join-id=7", &other_secret]] {
+        let refused = worker(&home, &address, args).output().unwrap();
+        says(
+            &Ran(refused),
+            2,
+            &["has another secret, or another --join-id"],
+        );
+    }
+    let welcome = worker(&home, &address, &["--join-id=7"]).output().unwrap();
+    says(&Ran(welcome), 0, &[]);
+    let ran = run.end();
+    says(&ran, 0, &["1 passed"]);
+    assert_eq!(ran.all().matches("refused a worker").count(), 1);
+}
+
+#[test]
+fn neither_side_waits_for_the_other_for_ever() {
+    let tree = Fixture::with(&[("a", "exit 0")]);
+    let home = Fixture::new();
+    let args = [LISTEN, "--local-jobs=0", "--infra-wait=1"];
+    let (run, _) = listening(&tree.root(), &home, &args);
+    says(
+        &run.end(),
+        5,
+        &["no worker has joined in 1 s (--infra-wait)"],
+    );
+    let late = worker(&home, "127.0.0.1:1", &["--join-wait=1"])
+        .output()
+        .unwrap();
+    says(&Ran(late), 0, &["found no runner in 1 s"]);
+}
+
+#[test]
+fn the_secret_must_be_long_and_no_test_inherits_it() {
+    let tree = Fixture::with(&[("a", r#"[ -z "$FLOTILLA_JOIN_SECRET" ]"#)]);
+    let home = Fixture::new();
+    let with = |secret: &str| {
+        let mut runner = command(&tree.root(), &home.root(), &[LISTEN]);
+        Ran(runner.env(VARIABLE, secret).output().unwrap())
+    };
+    says(&with(""), 2, &["there is no secret"]);
+    says(&with(&SECRET[..31]), 2, &["fewer than 32 characters"]);
+    let made = home.subcommand(&["worker", "--new-secret"]).stdout();
+    says(&with(&made), 0, &["1 passed"]);
+
+    let args = [LISTEN, "--local-jobs=0", "--env=FLOTILLA_JOIN_SECRET"];
+    let (run, address) = listening(&tree.root(), &home, &args);
+    let worker = worker(&home, &address, &[]).spawn().unwrap();
+    says(&run.end(), 0, &["1 passed"]);
+    says(&ended(worker), 0, &[]);
+}
