@@ -3,6 +3,7 @@
 import json
 import math
 import os
+import random
 import re
 import shlex
 import shutil
@@ -25,16 +26,20 @@ BUILD_CONFIG = {
     "v8_enable_single_generation": False, "v8_enable_third_party_heap": False, "v8_enable_webassembly": True,
 }
 
-# Sleeps for 100 ms if the test's name says so, and otherwise exits at once.
+# Sleeps for as many milliseconds as the test's name says, and otherwise exits at once.
 ENGINE = r"""
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 int main(int argc, char **argv) {
-  for (int at = 1; at < argc; at++)
-    if (strstr(argv[at], "/sleeps-")) usleep(100000);
+  for (int at = 1; at < argc; at++) {
+    char *name = strstr(argv[at], "/sleeps-");
+    if (name) usleep(1000 * atoi(name + strlen("/sleeps-")));
+  }
   return 0;
 }
 """
+DURATIONS = Path(__file__).with_name("durations.txt")
 
 
 class Cluster:
@@ -109,7 +114,7 @@ def efficiency(options, work):
     """tests that sleep, on eight peers, against the ideal"""
     peers = 2 if options.quick else 8
     slots = 4
-    tests = [f"sleeps-{number}" for number in range(40 if options.quick else 2000)]
+    tests = [f"sleeps-100-{number}" for number in range(40 if options.quick else 2000)]
     root = stub_tree(work / "tree", tests)
     ideal = 0.1 * math.ceil(len(tests) / (peers * slots))
     with Cluster(options, work) as cluster:
@@ -118,6 +123,51 @@ def efficiency(options, work):
         took = median(options.runs(3), lambda: seconds(cluster.on_peers(root)))
     what = f"{len(tests):,} tests of 100 ms on {peers} peers of {slots} slots, against the ideal"
     yield Row(what, took / ideal, target=1.12, detail=f"{took:.2f} s against {ideal:.2f} s")
+
+
+def real_durations():
+    """Returns the milliseconds of each test of a real suite, in an order that says nothing of them."""
+    durations = []
+    for line in DURATIONS.read_text().splitlines():
+        if not line.startswith("#"):
+            milliseconds, count = map(int, line.split())
+            durations += [milliseconds] * count
+    random.Random(0).shuffle(durations)
+    return durations
+
+
+def long_tests(options, work):
+    """tests with the durations of a real suite, on four machines against the same slots in one"""
+    slots = 8
+    durations = sorted(real_durations())[:100] if options.quick else real_durations()
+    tests = [f"t{number}/sleeps-{milliseconds}" for number, milliseconds in enumerate(durations)]
+    root = stub_tree(work / "tree", ["first", *tests])
+    with Cluster(options, work) as cluster:
+        cluster.add_peers(3, slots)
+        cluster.send_inputs(root, "first")
+        alone = cluster.command(root, "--no-network", f"-j{4 * slots}")
+        together = cluster.command(root, f"-j{slots}", *(f"--peer={address}" for address in cluster.addresses))
+        # This run puts the durations into the history.
+        seconds(alone)
+        what = f"{len(tests):,} tests as long as Node's, on 4 machines of {slots} slots, against one of {4 * slots}"
+        yield ratio(what, options.runs(3), lambda: seconds(together), lambda: seconds(alone), target=1.1)
+
+
+def difference(options, work):
+    """what leaves the client after an engine was rebuilt, against its first copy"""
+    versions = need(options.rebuilt, "--rebuilt")
+    root = stub_tree(work / "tree", ["one"])
+    log = work / "sent"
+    worker = shlex.join([str(options.runner), "worker", f"--store={work / 'store'}"])
+    sent = []
+    for engine in versions:
+        shutil.copy(engine, root / "test/mjsunit/engine")
+        run([options.runner, "--root", root, "--no-config", "--variants=default", "--local-jobs=0",
+             f"--launch=tee {shlex.quote(str(log))} | {worker}"])
+        sent.append(log.stat().st_size)
+    whole, changed = sent
+    yield Row(f"bytes sent for a rebuilt {versions[1].name}, against its first copy", changed / whole, target=0.25,
+              detail=f"{changed / 1e6:.2f} MB against {whole / 1e6:.2f} MB")
 
 
 def overhead(options, work):
@@ -217,4 +267,4 @@ def cpu_seconds(process):
     return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
 
 
-BENCHMARKS = [efficiency, overhead, sync, idle]
+BENCHMARKS = [efficiency, long_tests, difference, overhead, sync, idle]

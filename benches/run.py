@@ -41,6 +41,7 @@ def parse_options():
         help="a tree of V8 9.2 or later (FLOTILLA_V8_TREES); of several, the last one runs mjsunit")
     add("--test262", type=path, default=os.environ.get("FLOTILLA_TEST262"), metavar="TREE", help="(FLOTILLA_TEST262)")
     add("--node", type=path, default=os.environ.get("FLOTILLA_NODE_TREE"), metavar="TREE", help="with a build (FLOTILLA_NODE_TREE)")
+    add("--rebuilt", type=path, nargs=2, metavar="ENGINE", help="an engine before and after a change of one function")
     add("--runner", type=path, default=HERE.parent / "target/release/runner", help="default: target/release/runner")
     add("--peerd", type=path, help="default: beside the runner")
     add("--against", type=path, metavar="OLD_RUNNER", help="measure side by side with another build, and compare the listings")

@@ -136,9 +136,12 @@ pub fn names_by_key(peers: &[PeerView]) -> BTreeMap<Fingerprint, String> {
 /// Returns the key of the trusted machine with this host name. Others do not count: a stranger that takes the name of a
 /// trusted machine must not be revoked in its place.
 fn trusted_by_name(name: &str, peers: &[PeerView]) -> Result<Option<Fingerprint>, OnlineError> {
+    // A thief may have renamed the machine.
+    let is_called =
+        |peer: &PeerView| [peer.name.as_deref(), peer.first_name.as_deref()].contains(&Some(name));
     let called = peers
         .iter()
-        .filter(|peer| !peer.chain.is_empty() && peer.name.as_deref() == Some(name));
+        .filter(|peer| !peer.chain.is_empty() && is_called(peer));
     match called.map(|peer| peer.fingerprint).collect::<Vec<_>>()[..] {
         [] => Ok(None),
         [key] => Ok(Some(key)),
@@ -208,6 +211,7 @@ mod tests {
             obstacle: None,
             remedy: None,
             revocation: None,
+            first_name: None,
             refusal: None,
             performance: None,
             name: Some(name.to_owned()),

@@ -381,6 +381,7 @@ mod tests {
             obstacle: None,
             remedy: None,
             revocation: None,
+            first_name: None,
             refusal: None,
             performance: None,
             name: Some(name.to_owned()),

@@ -102,6 +102,7 @@ fn usable() -> PeerView {
         name: Some("beta".into()),
         remedy: None,
         revocation: None,
+        first_name: None,
         refusal: None,
     }
 }

@@ -45,6 +45,26 @@ pub(crate) struct Cell {
     as_expected: bool,
 }
 
+/// What the tests of a group have in common in one configuration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Fate {
+    Absent,
+    Passes,
+    PassesUnexpectedly,
+    Fails,
+}
+
+impl Fate {
+    fn of(cell: Option<Cell>) -> Self {
+        match cell {
+            None => Self::Absent,
+            Some(cell) if cell.fails => Self::Fails,
+            Some(cell) if cell.as_expected => Self::Passes,
+            Some(_) => Self::PassesUnexpectedly,
+        }
+    }
+}
+
 /// A test, and its verdicts in the order of the labels.
 pub(crate) type Row<'a> = (&'a TestName, &'a [Option<Cell>]);
 
@@ -113,7 +133,7 @@ impl Matrix {
         for (column, label) in self.labels.iter().enumerate() {
             let cells = || self.rows.values().filter_map(|row| row[column]);
             let passed = cells().filter(|cell| !cell.fails).count();
-            let counts = match (
+            let mut counts = match (
                 cells().count(),
                 cells().filter(|cell| !cell.as_expected).count(),
             ) {
@@ -121,6 +141,12 @@ impl Matrix {
                 (all, 0) => format!("{passed} of {all} pass, all as expected"),
                 (all, unexpected) => format!("{passed} of {all} pass, {unexpected} unexpected"),
             };
+            // Without this, a configuration that was interrupted would look green.
+            let is_lacking =
+                |row: &&Vec<Option<Cell>>| row[column].is_none() && row.iter().any(Option::is_some);
+            if let lacking @ 1.. = self.rows.values().filter(is_lacking).count() {
+                counts = format!("{counts}; {lacking} more ran only elsewhere");
+            }
             columns.push((untrusted_text(label, SHORT), counts));
         }
         columns
@@ -130,45 +156,53 @@ impl Matrix {
     /// with unexpected verdicts come first, and of those the largest.
     pub(crate) fn groups(&self) -> Vec<Group<'_>> {
         let is_unexpected = |(_, cells): &Row<'_>| cells.iter().flatten().any(|it| !it.as_expected);
-        let mut by_failures: BTreeMap<Vec<Option<bool>>, Vec<Row<'_>>> = BTreeMap::new();
+        let mut by_fates: BTreeMap<Vec<Fate>, Vec<Row<'_>>> = BTreeMap::new();
         for (name, cells) in &self.rows {
-            let fails: Vec<_> = cells.iter().map(|cell| cell.map(|it| it.fails)).collect();
-            let differs = fails.contains(&Some(true)) && fails.contains(&Some(false));
+            let fates: Vec<_> = cells.iter().map(|cell| Fate::of(*cell)).collect();
+            let differs = fates.contains(&Fate::Fails) && fates.contains(&Fate::Passes);
             if differs || is_unexpected(&(name, cells)) {
-                by_failures.entry(fails).or_default().push((name, cells));
+                by_fates.entry(fates).or_default().push((name, cells));
             }
         }
         let mut groups = Vec::new();
-        for (fails, mut rows) in by_failures {
+        for (fates, mut rows) in by_fates {
             rows.sort_by_key(|row| !is_unexpected(row));
-            let title = self.title(&fails, rows.len());
+            let title = self.title(&fates, rows.len());
             groups.push(Group { title, rows });
         }
         groups.sort_by_key(|it| Reverse((it.rows.first().map(is_unexpected), it.rows.len())));
         groups
     }
 
-    /// Says where this many tests fail. `fails` has for each label whether they do, if they have a verdict there.
-    fn title(&self, fails: &[Option<bool>], count: usize) -> String {
+    /// Says where this many tests fail. `fates` has an entry for each label.
+    fn title(&self, fates: &[Fate], count: usize) -> String {
         let labels_with = |wanted| {
             let labels = self
                 .labels
                 .iter()
-                .zip(fails)
+                .zip(fates)
                 .filter(|(_, it)| **it == wanted);
             let shown: Vec<_> = labels
                 .map(|(label, _)| untrusted_text(label, SHORT))
                 .collect();
             shown.join(", ")
         };
-        let [failing, passing, absent] = [Some(true), Some(false), None].map(labels_with);
+        let [failing, passing, surprising, absent] = [
+            Fate::Fails,
+            Fate::Passes,
+            Fate::PassesUnexpectedly,
+            Fate::Absent,
+        ]
+        .map(labels_with);
         let (fail, pass) = if count == 1 {
             ("fails", "passes")
         } else {
             ("fail", "pass")
         };
         let what = if failing.is_empty() {
-            format!("{pass} unexpectedly")
+            format!("{pass} unexpectedly on {surprising}")
+        } else if !surprising.is_empty() {
+            format!("{pass} unexpectedly on {surprising}, and {fail} on {failing}")
         } else if !absent.is_empty() {
             // Nothing was seen of the others, so "only" would say too much.
             format!("{fail} on {failing}, and did not run on {absent}")

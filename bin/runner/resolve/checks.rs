@@ -81,7 +81,7 @@ fn conflict(given: &Given<'_>, request: &Request) -> Option<&'static str> {
             "--watch reads the list of --test-list for each run, so that must be a regular file",
         );
     }
-    if matches!(mode, Mode::Watch | Mode::UntilFail) && args.executors.listen.is_some() {
+    if matches!(mode, Mode::Watch | Mode::UntilFail) && request.machines.listens() {
         return Some(
             "--listen cannot be used with --watch or --until-fail: workers end with the first run",
         );

@@ -511,7 +511,7 @@ impl Given<'_> {
             },
             slow_tests_cutoff: settings.slow_tests_cutoff,
             junittestsuite: settings.junittestsuite.clone(),
-            label: settings.label.clone().filter(|label| !label.is_empty()),
+            label: settings.label.clone(),
             opens_html: control.open,
             updates_expected: args.special.update,
             github,

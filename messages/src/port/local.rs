@@ -406,6 +406,8 @@ pub struct PeerView {
     pub performance: Option<u32>,
     /// What it calls itself.
     pub name: Option<String>,
+    /// What it called itself when it gained trust.
+    pub first_name: Option<String>,
     /// What the user can do about the obstacle, such as a command.
     pub remedy: Option<String>,
     /// The last time that it refused a run of this machine. That is no obstacle: the next run may be another kind.

@@ -363,6 +363,12 @@ impl CustomOpening<'_> {
             mut warnings,
         } = listing.find(&refuse)?;
         warnings.extend_from_slice(&config.warnings);
+        if !self.run.options.extra_flags.is_empty() && !config.command.has(Hole::Flags) {
+            warnings.push(format!(
+                "--extra-flags is ignored in {}: its command has no {{flags}}",
+                self.name
+            ));
+        }
         if self.is_whole {
             let names = listed.iter().map(|test| test.name.as_str());
             let files = std::iter::once(&tables).chain(&expect_file);

@@ -114,7 +114,11 @@ fn strangers_and_workers_of_other_runs_are_refused_and_the_run_goes_on() {
         strangers.push(stranger);
     }
     let other_secret = format!("{VARIABLE}={SECRET}!");
-    for args in [&["--join-id=8"][..], &[], &["--join-id=7", &other_secret]] {
+    for args in [
+        &["--join-id=8", "--join-wait=1"][..],
+        &[],
+        &["--join-id=7", "--join-wait=0", &other_secret],
+    ] {
         let refused = worker(&home, &address, args).output().unwrap();
         says(
             &Ran(refused),
@@ -138,7 +142,7 @@ fn neither_side_waits_for_the_other_for_ever() {
     says(
         &run.end(),
         5,
-        &["no worker has joined in 1 s (--infra-wait)"],
+        &["there has been no worker for 1 s (--infra-wait)"],
     );
     let late = worker(&home, "127.0.0.1:1", &["--join-wait=1"])
         .output()
@@ -164,4 +168,53 @@ fn the_secret_must_be_long_and_no_test_inherits_it() {
     let worker = worker(&home, &address, &[]).spawn().unwrap();
     says(&run.end(), 0, &["1 passed"]);
     says(&ended(worker), 0, &[]);
+}
+
+#[test]
+fn a_worker_with_an_id_waits_until_its_own_run_has_the_port() {
+    let tree = Fixture::with(&[("a", "exit 0")]);
+    let home = Fixture::new();
+    let args = [LISTEN, "--local-jobs=0", "--join-id=1"];
+    let (mut earlier, address) = listening(&tree.root(), &home, &args);
+    let waiting = worker(&home, &address, &["--join-id=2"]).spawn().unwrap();
+    earlier.wait_for("refused a worker");
+    earlier.process.kill().unwrap();
+    earlier.end();
+    let listen = format!("--listen={address}");
+    let (own, _) = listening(
+        &tree.root(),
+        &home,
+        &[&listen, "--local-jobs=0", "--join-id=2"],
+    );
+    says(&own.end(), 0, &["1 passed"]);
+    says(
+        &ended(waiting),
+        0,
+        &["another --join-id", "the run is over"],
+    );
+}
+
+#[test]
+fn settings_that_would_lose_the_workers_or_show_the_secret_are_refused() {
+    let tree = Fixture::with(&[("a", "exit 0")]);
+    tree.file("secret", SECRET);
+    let home = Fixture::new();
+    let by_setting = "FLOTILLA_RUNNER__LAUNCH__JOIN__LISTEN=127.0.0.1:0";
+    for (args, message) in [
+        (
+            &[by_setting, "--until-fail"][..],
+            "workers end with the first run",
+        ),
+        (
+            &[LISTEN, "--sandbox", "--join-secret-file=secret"],
+            "move the secret",
+        ),
+    ] {
+        let mut runner = command(&tree.root(), &home.root(), args);
+        says(
+            &Ran(runner.current_dir(tree.root()).output().unwrap()),
+            2,
+            &[message],
+        );
+    }
 }

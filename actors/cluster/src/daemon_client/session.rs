@@ -375,6 +375,7 @@ mod tests {
             name: None,
             remedy: None,
             revocation: None,
+            first_name: None,
             refusal: None,
         }
     }

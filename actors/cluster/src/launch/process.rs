@@ -7,6 +7,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use flotilla_messages::JOIN_SECRET_VARIABLE;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_net::link::Duplex;
 use flotilla_os::machine::own_program;
@@ -79,7 +80,8 @@ pub(super) async fn start(
     });
     command
         .args(words.iter().skip(1))
-        .env_remove(marker::VARIABLE);
+        .env_remove(marker::VARIABLE)
+        .env_remove(JOIN_SECRET_VARIABLE);
     command
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())

@@ -33,6 +33,9 @@ use crate::proxy::{
     ProxyEvent, ProxyEventKind, Reach, Scan, StopProxy, Target,
 };
 
+/// The most hosts of refused workers that a run names: anybody can connect.
+const MAX_REFUSED_HOSTS: usize = 8;
+
 /// Maximum time to tell peers that the run is over.
 const LAST_WORDS: Duration = Duration::from_secs(1);
 /// The interval at which the scheduler is asked whether it wants more peers.
@@ -72,8 +75,8 @@ pub struct Peers {
     launchers: Rc<Launchers>,
     /// The workers that have arrived before the inputs were known.
     early_workers: Vec<Target>,
-    /// Whether the user was told that a worker had other keys. Anybody who reaches the port can cause that.
-    has_refused: bool,
+    /// The hosts of which the user was told that a worker there had other keys.
+    refused_hosts: Vec<String>,
     over: bool,
 }
 
@@ -168,7 +171,7 @@ impl Peers {
             executors: BTreeMap::new(),
             last_executor: 0,
             early_workers: Vec::new(),
-            has_refused: false,
+            refused_hosts: Vec::new(),
             over: false,
         }
     }
@@ -584,10 +587,13 @@ impl Handler<FromLobby> for Peers {
                 }
             }
             LobbyNews::Refused(host) => {
-                if !std::mem::replace(&mut self.has_refused, true) {
+                if self.refused_hosts.len() < MAX_REFUSED_HOSTS
+                    && !self.refused_hosts.contains(&host)
+                {
                     self.notice(format!(
                         "refused a worker at {host}: it has another secret, or another --join-id"
                     ));
+                    self.refused_hosts.push(host);
                 }
             }
         }

@@ -546,7 +546,7 @@ impl PeersCore {
             self.awaits_workers = false;
             let seconds = self.wait.as_secs();
             self.reasons.push(format!(
-                "no worker has joined in {seconds} s (--infra-wait)"
+                "there has been no worker for {seconds} s (--infra-wait)"
             ));
             self.check_peers_remaining(effects);
         }

@@ -172,6 +172,7 @@ mod tests {
             name: name.map(str::to_owned),
             remedy: None,
             revocation: None,
+            first_name: None,
             refusal: None,
         }
     }

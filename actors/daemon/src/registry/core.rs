@@ -396,7 +396,7 @@ impl RegistryCore {
             effects.push(Effect::Feedback(LinkFeedback::Wanted(issuer)));
         }
         if trusted && let Some(name) = peer.presence.label.name.shown() {
-            self.change_entry(now, issuer, |entry| entry.name = Some(name));
+            self.change_entry(now, issuer, |entry| entry.rename(Some(name)));
         }
         self.table.change(now, issuer, |seen| {
             seen.gone = None;

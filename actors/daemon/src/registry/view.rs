@@ -74,6 +74,7 @@ pub fn view(
         refusal: seen.refusal.clone(),
         performance: seen.performance,
         name: seen.name(),
+        first_name: seen.entry.first_name.clone(),
     }
 }
 
@@ -247,7 +248,7 @@ fn trusted_before(seen: &PeerRecord, standing: Option<&Standing>, own: Fingerpri
 /// The remedy if datagrams of a peer arrive, but its TCP port does not answer.
 const FIREWALL: &str = "a firewall may be blocking it";
 /// The remedy if only the peer can open connections.
-const ONE_WAY: &str = "it may be behind NAT or a firewall; it can still run its tests here";
+const ONE_WAY: &str = "it may be behind NAT or a firewall; it can still use this machine";
 /// The remedy if nothing at all comes from a peer.
 const OUT_OF_REACH: &str = "it may be off, or behind NAT or a firewall";
 

@@ -22,6 +22,8 @@ pub struct Joining {
     pub addresses: Vec<String>,
     /// The keys of the run.
     pub keys: JoinKeys,
+    /// Whether another run may hold the runner's port for a while: the keys are made with the id of a run.
+    pub outwaits_other_runs: bool,
     /// A word that no other worker of the run has. By it the runner knows a worker that comes back.
     pub id: String,
     /// How long the worker looks for the runner: at first, and after each lost connection.
@@ -42,7 +44,11 @@ impl Joining {
                 Ok(connected) => connected,
                 // The next run has taken the address.
                 Err(JoinError::OtherRun(_)) if has_met => break RUN_IS_OVER.to_owned(),
-                Err(error @ JoinError::OtherRun(_)) => return Err(error.into()),
+                Err(error @ JoinError::OtherRun(_))
+                    if !self.outwaits_other_runs || since.elapsed() >= self.wait =>
+                {
+                    return Err(error.into());
+                }
                 Err(error) if since.elapsed() >= self.wait => {
                     let seconds = self.wait.as_secs();
                     break format!(

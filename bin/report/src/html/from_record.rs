@@ -102,8 +102,8 @@ fn warn_if_unfinished(reader: &RunReader) {
 fn facts(reader: &RunReader) -> Vec<(&'static str, String)> {
     let info = reader.info();
     let command = shell_words::words(info.argv.iter().map(|word| os_string(word)));
-    let merged =
-        (info.merged > 1).then(|| ("Merged", format!("{} shards; the first one:", info.merged)));
+    let parts = format!("{} runs; what follows is about the first", info.merged);
+    let merged = (info.merged > 1).then_some(("Merged", parts));
     let own = [
         ("Command", String::from_utf8_lossy(&command).into_owned()),
         ("Tree", info.root.clone()),

@@ -54,6 +54,25 @@ pub fn merge(store: &RecordStore, mut parts: Vec<RunReader>) -> Result<u64, Reco
     same(&Vec::from_iter(&parts), "commits", &|part| {
         part.info().commit.clone()
     })?;
+    if matrix.len() > 1 {
+        // The names of tests say their build and their round, so the rows would not line up.
+        same(
+            &Vec::from_iter(&parts),
+            "builds or repeats within the runs",
+            &|part| {
+                let header = part.header();
+                let products = header
+                    .builds
+                    .iter()
+                    .filter_map(|build| build.product.clone());
+                let rounds = header.rounds.iter().map(|_| "repeated".to_owned());
+                Some(format!(
+                    "[{}]",
+                    Vec::from_iter(products.chain(rounds)).join(", ")
+                ))
+            },
+        )?;
+    }
     for label in &matrix {
         let own = parts
             .iter()
@@ -89,6 +108,8 @@ pub fn merge(store: &RecordStore, mut parts: Vec<RunReader>) -> Result<u64, Reco
         // The history must not take the results of all for those of the first part's configuration.
         start.run.configuration = matrix.join(" | ");
         start.run.label = None;
+        // The options of the first part would debug another configuration.
+        start.run.test_command.clear();
         start.run.matrix = matrix;
     }
     merger.parts = parts;
@@ -115,7 +136,12 @@ fn labels(parts: &[RunReader]) -> Vec<String> {
         let info = part.info();
         let is_known = !info.configuration.is_empty();
         let default = is_known.then(|| format!("{} {}", info.platform, info.configuration));
-        info.label.clone().or(default)
+        let given = info
+            .label
+            .as_deref()
+            .map(str::trim)
+            .filter(|it| !it.is_empty());
+        given.map(|label| untrusted_text(label, SHORT)).or(default)
     };
     let mut labels = Vec::new();
     for part in parts {

@@ -811,6 +811,7 @@ mod tests {
             name: None,
             remedy: None,
             revocation: None,
+            first_name: None,
             refusal: None,
         };
         let mut peers = vec![

@@ -54,6 +54,11 @@ pub enum NetworkUse {
 }
 
 impl Machines {
+    /// Whether the run opens a port for workers that join.
+    pub fn listens(&self) -> bool {
+        self.network != NetworkUse::Off && self.launch.join.listen.is_some()
+    }
+
     /// Returns the options. The other fields are keys of `runner.toml` only, so a command reads them again.
     pub(super) fn options(&self) -> OptionList {
         let Self {

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, SystemTime};
 
+use flotilla_messages::JOIN_SECRET_VARIABLE;
 use flotilla_messages::{Output, StopReason, System};
 use flotilla_os::process::reaper::ReaperGuard;
 use flotilla_os::process::{RunId, StopStage, StopSwitch};
@@ -105,7 +106,7 @@ impl Build {
         let process = Process {
             argv: &self.argv,
             dir,
-            unset_env: &[],
+            unset_env: &[JOIN_SECRET_VARIABLE.into()],
             run: &self.run,
             timeout: self.timeout,
         };

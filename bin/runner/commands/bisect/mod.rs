@@ -162,6 +162,11 @@ fn check_options(request: &Request) -> Result<(), BisectError> {
             "options for repeats: it finds out how many are needed",
         ));
     }
+    if request.machines.listens() {
+        return Err(BisectError::Option(
+            "--listen: workers end with the first run; pass --no-network",
+        ));
+    }
     if policy.baseline.is_some() {
         return Err(BisectError::Option("--baseline"));
     }

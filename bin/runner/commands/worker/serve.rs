@@ -76,6 +76,7 @@ impl WorkerCommand {
         Ok(RunnerAt::Address(Box::new(Joining {
             addresses: self.join.clone(),
             keys: secret.keys(self.join_id.as_deref().unwrap_or_default())?,
+            outwaits_other_runs: self.join_id.is_some(),
             id,
             wait: Duration::from_secs(self.join_wait.into()),
             tell: |line| notice!("runner worker: {line}"),

@@ -147,7 +147,7 @@ impl RegistryCore {
         let mut hinted = signed.hint.status_addresses();
         hinted.retain(|at| at.port() != own_port || !self.own_hint.has_interface(at.ip()));
         self.change_entry(now, issuer, |entry| {
-            entry.name = signed.hint.name.shown();
+            entry.rename(signed.hint.name.shown());
             entry.serial = signed.hint.serial;
             entry.hinted = hinted;
         });

@@ -20,12 +20,24 @@ pub type AddressBook = BTreeMap<Fingerprint, AddressEntry>;
 pub struct AddressEntry {
     /// What it calls itself.
     pub name: Option<String>,
+    /// What it called itself when it gained trust. A thief can rename a machine, but its owner knows it by this name.
+    pub first_name: Option<String>,
     /// Where it has proved its key to this machine, or where a person has said that it is.
     pub reached: Vec<SocketAddr>,
     /// Where its latest hint says that it is.
     pub hinted: Vec<SocketAddr>,
     /// The serial of that hint; 0 if there was none.
     pub serial: u64,
+}
+
+impl AddressEntry {
+    /// Notes what the machine calls itself now.
+    pub fn rename(&mut self, name: Option<String>) {
+        if self.first_name.is_none() {
+            self.first_name.clone_from(&name);
+        }
+        self.name = name;
+    }
 }
 
 impl Home {
@@ -99,6 +111,7 @@ mod tests {
         let home = Home::at(dir.path());
         home.setup().unwrap();
         let entry = AddressEntry {
+            first_name: None,
             name: Some("bob".into()),
             reached: vec!["[fe80::1%2]:9994".parse().unwrap()],
             hinted: vec!["10.0.0.2:9994".parse().unwrap()],

@@ -3,6 +3,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap, VecDeque};
+use std::sync::LazyLock;
 
 use flotilla_messages::port::work::NEWS_WAIT;
 
@@ -485,17 +486,29 @@ fn a_few_long_tests_start_at_once_on_different_machines() {
     check("4 tests of 10 s, 160 of 0.25 s", took, 10.0, 1.10);
 }
 
-/// Returns a duration with the heavy tail of real suites: half are below 0.2 s, and one in a hundred is above 10 s.
-fn heavy_tailed(test: u64) -> Duration {
-    let part = (test.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40) as f64 / (1_u64 << 24) as f64;
-    Duration::from_secs_f64((0.1 / (1.0 - part)).min(40.0))
+/// Returns the duration of each test in a run of a real suite, whose tail is heavy.
+fn real_durations() -> &'static [Duration] {
+    static DURATIONS: LazyLock<Vec<Duration>> = LazyLock::new(|| {
+        let mut durations = Vec::new();
+        let lines = include_str!("../../../../../benches/durations.txt").lines();
+        for line in lines.filter(|line| !line.starts_with('#')) {
+            let (milliseconds, count) = line.split_once(' ').unwrap();
+            let duration = Duration::from_millis(milliseconds.parse().unwrap());
+            durations.extend(vec![duration; count.parse().unwrap()]);
+        }
+        fastrand::Rng::with_seed(0).shuffle(&mut durations);
+        durations
+    });
+    &DURATIONS
 }
 
 #[test]
 fn four_machines_are_as_fast_as_their_slots_in_one() {
-    let run = |machines| World::new(machines, heavy_tailed).with_history().run(3000);
+    let length = |test| real_durations()[test as usize];
+    let tests = real_durations().len() as u64;
+    let run = |machines| World::new(machines, length).with_history().run(tests);
     let in_one = run(vec![Machine::new(Place::Local, 32, 1.0)]);
-    check("heavy-tailed tests", run(peers(4, 8)), in_one, 1.10);
+    check("the tests of a real suite", run(peers(4, 8)), in_one, 1.10);
 }
 
 #[test]

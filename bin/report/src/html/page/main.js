@@ -40,7 +40,8 @@ function overview() {
     .filter(({ count }) => count > 0);
   const link = ({ key, tone, count, label }) =>
     h(`a.key.${tone}`, { href: address("tests", { only: key }) }, h("strong", number(count)), ` ${label}`);
-  const engines = data.facts.filter(([name]) => name === "Engine").map(([, engine]) => engine);
+  // The facts of a matrix are those of its first configuration.
+  const engines = (data.matrix ? [] : data.facts).filter(([name]) => name === "Engine").map(([, engine]) => engine);
   const { tone, text } = data.headline;
   return [
     h("p.muted", h("strong.brand", "Flotilla"), [data.project, data.run, ...engines, duration(data.elapsed)].filter(Boolean).join(" · ")),
