@@ -408,7 +408,7 @@ fn one_pairing_is_enough_without_datagrams_behind_a_firewall_or_nat_and_after_a_
         usable(&peer) && peer["address"] == "10.78.0.99:9992"
     });
 
-    laptop.done(&["restart", "--set=discovery.name=stolen"]);
+    laptop.done(&["restart", "--allow-root", "--set=discovery.name=stolen"]);
     server.until_sees("the new name is known", laptop, |peer| {
         peer["name"] == "stolen"
     });
