@@ -160,12 +160,13 @@ def difference(options, work):
     log = work / "sent"
     worker = shlex.join([str(options.runner), "worker", f"--store={work / 'store'}"])
     sent = []
-    for engine in versions:
-        shutil.copy(engine, root / "test/mjsunit/engine")
+    # The first run sends the rest of the tree.
+    for engine in [os.devnull, *versions]:
+        shutil.copyfile(engine, root / "test/mjsunit/engine")
         run([options.runner, "--root", root, "--no-config", "--variants=default", "--local-jobs=0",
              f"--launch=tee {shlex.quote(str(log))} | {worker}"])
         sent.append(log.stat().st_size)
-    whole, changed = sent
+    _, whole, changed = sent
     yield Row(f"bytes sent for a rebuilt {versions[1].name}, against its first copy", changed / whole, target=0.25,
               detail=f"{changed / 1e6:.2f} MB against {whole / 1e6:.2f} MB")
 

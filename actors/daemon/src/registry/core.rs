@@ -446,6 +446,13 @@ impl RegistryCore {
                     .change(now, key, |seen| seen.hello = Some((address, hello)));
                 effects.push(Effect::Feedback(LinkFeedback::Linked(key)));
                 self.greet(key, address, effects);
+                // The last result holds until the next one. A peer behind NAT would otherwise seem usable with each new
+                // link, and a run would dial it for ever.
+                if let Some((address, _)) =
+                    self.table.get(&key).and_then(|seen| seen.checked.clone())
+                {
+                    effects.push(Effect::Check { key, address });
+                }
             }
             LinkReport::Failed { key, hopeless } => {
                 self.neighbours.failed(now, key);
@@ -462,11 +469,7 @@ impl RegistryCore {
             }
             LinkReport::Lost(key) => {
                 self.neighbours.lost(key);
-                self.search.begin(now, key);
-                self.table.change(now, key, |seen| {
-                    seen.load = None;
-                    seen.checked = None;
-                });
+                self.table.change(now, key, |seen| seen.load = None);
                 effects.push(Effect::Feedback(LinkFeedback::LinkLost(key)));
             }
             // A spare peer stays usable while it is dialled, and the reason for a failure stays in sight: behind a
@@ -476,6 +479,11 @@ impl RegistryCore {
                 view: LinkView::Dialling,
             } if self.table.get(&key).is_some_and(PeerRecord::outlasts_dials) => {}
             LinkReport::Shown { key, view } => {
+                // The search would end again if it began while the table still showed the link.
+                let was_linked = self.table.get(&key).is_some_and(PeerRecord::is_linked);
+                if was_linked && !matches!(view, LinkView::Up { .. }) {
+                    self.search.begin(now, key);
+                }
                 self.table.change(now, key, |seen| {
                     seen.has_refused = match view {
                         LinkView::Up { .. } => false,

@@ -211,6 +211,10 @@ fn unfit(seen: &PeerRecord) -> Option<Unusable> {
     let Some((address, Some(failure))) = &seen.checked else {
         return None;
     };
+    // Only the ports of neighbours are checked again.
+    if !seen.is_linked() {
+        return None;
+    }
     let silence = format!("TCP port {} does not answer ({failure})", address.port());
     let (reason, remedy) = if seen.has_dialled() && seen.announced().is_none() {
         (format!("reaches this machine, but its {silence}"), ONE_WAY)

@@ -206,3 +206,28 @@ fn the_own_hint_has_the_address_at_which_a_neighbour_sees_this_machine() {
     assert_eq!(registry.handle(Input::Tick), [told]);
     assert_eq!(registry.handle(Input::Tick), []);
 }
+
+/// Regression, of the simulator: a tick between the two reports of a lost link ended the search.
+#[test]
+fn a_lost_peer_is_dialled_and_its_closed_work_port_is_remembered() {
+    let mut registry = Registry::new([BOB], AddressBook::new());
+    registry.link_to_bob(at(BOB));
+    registry.hinted(hint(1, BOB).sign(&secret(BOB)));
+    let address = SocketAddr::new(at(BOB).ip(), 9992);
+    let key = key(BOB);
+    let failure = Some("no answer".to_owned());
+    registry.handle(Input::Checked {
+        key,
+        address,
+        failure: failure.clone(),
+    });
+    registry.handle(Input::Link(LinkReport::Lost(key)));
+    registry.tick();
+    let view = LinkView::None;
+    registry.handle(Input::Link(LinkReport::Shown { key, view }));
+    assert_eq!(registry.tick(), [at(BOB)]);
+
+    registry.link_to_bob(at(BOB));
+    let checked = &registry.core.table.get(&key).unwrap().checked;
+    assert_eq!(*checked, Some((address, failure)));
+}
