@@ -68,21 +68,27 @@ need_test262() {
     skip "test262 (FLOTILLA_TEST262, or $TEST262_GIT)"
 }
 
-# Sets node_tree to a checkout of Node.js, and node_version to its version.
-need_node_tree() {
-  node_tree=${FLOTILLA_NODE_TREE:-$logs/nodejs}
-  [ -d "$node_tree/test" ] || git clone --quiet --depth 1 --branch v18.20.4 "$NODE_GIT" "$node_tree" ||
-    skip "a Node.js tree (FLOTILLA_NODE_TREE, or $NODE_GIT)"
+# Sets node_tree to the directory $2, or else to a checkout of the version $1 of Node.js. Sets node_version to its version.
+need_node_tree_of() {
+  node_tree=${2:-$logs/nodejs-$1}
+  [ -d "$node_tree/test" ] || git clone --quiet --depth 1 --branch "v$1" "$NODE_GIT" "$node_tree" ||
+    skip "a tree of Node.js $1 (see .ci/README.md, or $NODE_GIT)"
   node_version=$(sed -nE 's/^#define NODE_(MAJOR|MINOR|PATCH)_VERSION //p' "$node_tree/src/node_version.h" | paste -sd.)
 }
 
-# The same, and gives the tree the released binary of its version, unless it has a build.
+need_node_tree() { need_node_tree_of 18.20.4 "${FLOTILLA_NODE_TREE:-}"; }
+
+# Gives the tree $1 the released binary of the version $2, unless it has a build.
+need_node_binary() {
+  if [ ! -x "$1/out/Release/node" ]; then
+    npm install --silent --prefix "$logs/node-$2" "node@$2" || skip "npm's node@$2"
+    install -D "$logs/node-$2/node_modules/node/bin/node" "$1/out/Release/node"
+  fi
+}
+
 need_built_node_tree() {
   need_node_tree
-  if [ ! -x "$node_tree/out/Release/node" ]; then
-    npm install --silent --prefix "$logs/node-$node_version" "node@$node_version" || skip "npm's node@$node_version"
-    install -D "$logs/node-$node_version/node_modules/node/bin/node" "$node_tree/out/Release/node"
-  fi
+  need_node_binary "$node_tree" "$node_version"
 }
 
 # Installs the first server for the tests of --remote.

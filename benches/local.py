@@ -171,6 +171,21 @@ def list_node(options, _work):
     yield listing_row(options, "listing Node's tests", need(options.node, "--node"))
 
 
+def one_node_test(options, work):
+    """one test in a checkout of Node whose Python is not known, against test.py"""
+    tree = need(options.node, "--node")
+    copy = work / "node"
+    for name in ("src", "test", "tools", "deps"):
+        shutil.copytree(tree / name, copy / name, symlinks=True, ignore=shutil.ignore_patterns("v8", "fixtures", "node_modules"))
+    with open(copy / "tools/test.py", "a") as runner:
+        runner.write("# This is no known version.\n")
+    (copy / "test/parallel/test-empty.js").touch()
+    words = ["--shell", tree / "out/Release/node", "parallel/test-empty"]
+    yield ratio("one empty test of a Node whose Python is asked, against `test.py`", options.runs(21),
+                lambda: seconds([options.runner, "--root", copy, "--no-config", "--no-network", *words]),
+                lambda: seconds(["python3", "tools/test.py", *words], cwd=copy), target=1)
+
+
 def test262_sample(options, runner):
     """Returns a name for a sample of test262, and the command that runs it on the built-in shell."""
     shards = 500 if options.quick else 10
@@ -198,4 +213,4 @@ def warm(options, work):
                 lambda: seconds([*ours, "--warm=500"], SOME_FAIL), lambda: seconds(floor, (0, 123), root), target=0.25)
 
 
-BENCHMARKS = [mjsunit, start, list_v8, list_test262, list_node, test262, warm]
+BENCHMARKS = [mjsunit, start, list_v8, list_test262, list_node, one_node_test, test262, warm]

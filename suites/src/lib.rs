@@ -42,6 +42,7 @@ mod v8;
 
 pub use custom::is_google_test;
 pub use files::select::Unmatched;
+pub use kind::OwnTest;
 pub use kind::{Bound, Conventions, Missing, Scoring};
 pub use kit::cause::Cause;
 pub use kit::error::{EngineError, HostError, OpenError, OwnRunnerError, ProbeError, ReadError};
@@ -58,7 +59,7 @@ pub use plan::kinds::{
     SETTINGS_FILE, TreeFeatures, default_test_root, find_root, has_suite, suite_of_file,
 };
 pub use plan::listed_tests::{ListedEntry, ListedTest, TestPart, listed_key};
-pub use plan::own_listing::{OwnListing, OwnTest};
+pub use plan::own_listing::OwnListing;
 pub use plan::products::{EnvironmentRules, Products, ProductsError};
 pub use plan::provenance::{
     GivenFlags, InstanceProvenance, LackedVariants, MatchedRule, Provenance,
@@ -74,4 +75,5 @@ pub use test262::{
     fetch_command as test262_fetch_command, is_root as is_test262, proposed,
     submodule as test262_submodule,
 };
+pub use v8::adapted_sanitizer_options;
 pub use v8::host_arch;

@@ -62,7 +62,12 @@ impl Expectations {
     /// Returns the outcomes that hold for a test in every variant and mode. What holds in only some of them is left to
     /// [`Self::outcomes_of`].
     pub fn outcomes(&self, test: Subject<'_>) -> Outcomes {
-        let mut outcomes = self.layered(test, self.own.outcomes(test.name), None);
+        self.outcomes_over(test, self.own.outcomes(test.name))
+    }
+
+    /// As [`Self::outcomes`], with `own` in the place of what the status file says.
+    pub fn outcomes_over(&self, test: Subject<'_>, own: Outcomes) -> Outcomes {
+        let mut outcomes = self.layered(test, own, None);
         // A layer may lift the SKIP in one variant or mode.
         if outcomes.has(Outcomes::SKIP) && self.layers.iter().any(|layer| layer.is_specific(test)) {
             outcomes = outcomes.difference(Outcomes::SKIP);
@@ -90,7 +95,13 @@ impl Expectations {
         )
     }
 
-    fn layered(&self, test: Subject<'_>, below: Outcomes, part: Option<(usize, bool)>) -> Outcomes {
+    /// Returns what the layers make of the outcomes `below`, in general or in one variant and mode.
+    pub fn layered(
+        &self,
+        test: Subject<'_>,
+        below: Outcomes,
+        part: Option<(usize, bool)>,
+    ) -> Outcomes {
         self.layers.iter().fold(below, |below, layer| {
             let layer_outcomes = layer_outcomes(layer, test, part);
             if layer_outcomes.has(Outcomes::DECIDING) {

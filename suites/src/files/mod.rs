@@ -2,6 +2,7 @@
 //! own [Python](python), and [selects](select) among them by name.
 
 pub mod binary;
+pub mod known;
 pub mod python;
 pub mod select;
 pub mod walk;

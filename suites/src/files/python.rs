@@ -26,12 +26,17 @@ pub struct PythonScript {
     pub source: &'static str,
     /// The number of bytes that the script may print.
     pub max_output: usize,
+    /// How many times the time limit of a listing it has.
+    pub patience: u32,
 }
 
 impl PythonScript {
     /// The output that a script may have which lists tests. Each takes less than a kilobyte, and test262 has half a million
     /// in the variants `exhaustive`.
     pub const MAX_LISTING: usize = 2 << 30;
+
+    /// The output that a script may have which lists the tests of ordinary suites, in a few variants.
+    pub const MAX_ANSWER: usize = 128 << 20;
 
     /// Runs the script in the root of the tree, with the `python3` in PATH. No bytecode is written.
     ///
@@ -47,7 +52,11 @@ impl PythonScript {
             .to_vec();
         argv.extend(args);
         let env = BTreeMap::from([(SOURCE_VARIABLE.into(), self.source.into())]);
-        let (timeout, limit) = listings.limit(Instant::now());
+        let patient = Listings {
+            timeout: listings.timeout.saturating_mul(self.patience),
+            ..listings.clone()
+        };
+        let (timeout, limit) = patient.limit(Instant::now());
         let command = ListCommand {
             argv,
             env,
@@ -61,6 +70,20 @@ impl PythonScript {
             None => Ok(ScriptOutput(output.stdout)),
         }
     }
+}
+
+/// Checks that there is a Python 3 at all.
+///
+/// # Errors
+/// As [`PythonScript::run`].
+pub fn check(listings: &Listings) -> Result<(), ListError> {
+    let script = PythonScript {
+        purpose: "checks that this is Python 3",
+        source: "import sys; sys.exit(sys.version_info[0] < 3)",
+        max_output: 1 << 20,
+        patience: 1,
+    };
+    script.run(Vec::new(), listings).map(drop)
 }
 
 /// Returns the argument `NAME=VALUE`.

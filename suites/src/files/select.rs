@@ -1,11 +1,13 @@
 //! Selection of a suite's tests by name.
 
 use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 
 use flotilla_messages::name::typed;
 use flotilla_messages::nearest::nearest;
 
 use crate::syntax::glob::Glob;
+use crate::syntax::path_pattern::PathPattern;
 
 /// A selection of tests as typed, after groups are resolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,6 +46,8 @@ pub enum Pattern {
     Glob(Glob),
     /// A glob pattern for the suite's name and the test's: `mjs*/array*`.
     Whole(Glob),
+    /// A pattern of Node's runner, for a suite whose tests only that runner can list.
+    Components(Arc<PathPattern>),
 }
 
 impl Pattern {
@@ -110,6 +114,7 @@ pub struct NameFilter {
     /// Directories with a trailing slash.
     below: Vec<(String, usize)>,
     globs: Vec<NameGlob>,
+    components: Vec<(Arc<PathPattern>, usize)>,
 }
 
 /// A pattern of a [`NameFilter`].
@@ -133,6 +138,7 @@ impl NameFilter {
                 Pattern::All => filter.all.push(i),
                 Pattern::Exact(name) => filter.exact.entry(name.clone()).or_default().push(i),
                 Pattern::Below(dir) => filter.below.push((format!("{dir}/"), i)),
+                Pattern::Components(pattern) => filter.components.push((Arc::clone(pattern), i)),
                 Pattern::Glob(glob) => filter.globs.push(NameGlob {
                     glob: glob.clone(),
                     before: String::new(),
@@ -177,9 +183,29 @@ impl NameFilter {
                 .matches_chars(own.before.chars().chain(name.chars()))
         };
         let globs = self.globs.iter().filter(matches).map(|own| &own.selector);
-        for i in self.all.iter().chain(exact).chain(below).chain(globs) {
+        let components = self.components.iter();
+        let components = components
+            .filter(|(it, _)| it.matches_name(name))
+            .map(|(_, i)| i);
+        for i in self
+            .all
+            .iter()
+            .chain(exact)
+            .chain(below)
+            .chain(globs)
+            .chain(components)
+        {
             matched(*i);
             taken = true;
+        }
+        taken
+    }
+
+    /// As [`Self::takes`], for a test that may be a part of a file: `a/b` also matches where the name `a` does.
+    pub fn takes_part(&self, name: &str, mut matched: impl FnMut(usize)) -> bool {
+        let mut taken = self.takes(name, &mut matched);
+        for (end, _) in name.match_indices('/') {
+            taken |= self.takes(&name[..end], &mut matched);
         }
         taken
     }
@@ -196,6 +222,7 @@ impl NameFilter {
         let below = self.below.iter().map(|(dir, _)| dir.trim_end_matches('/'));
         self.all
             .iter()
+            .chain(self.components.iter().map(|(_, i)| i))
             .map(|_| "")
             .chain(exact)
             .chain(below)
@@ -205,6 +232,7 @@ impl NameFilter {
     /// True if tests whose names begin with `prefix` can match.
     pub fn may_take_below(&self, prefix: &str) -> bool {
         self.takes_all()
+            || !self.components.is_empty()
             || self.exact.keys().any(|name| name.starts_with(prefix))
             || self
                 .below

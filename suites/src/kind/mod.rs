@@ -20,11 +20,13 @@ use crate::kit::error::{OpenError, OwnRunnerError};
 use crate::kit::place::Place;
 
 mod facts;
+mod own_test;
 mod suite;
 
 pub use facts::{
     Build, Conventions, DEFAULT, Lists, Mode, RunFacts, TreeRules, Variant, Variants, program_at,
 };
+pub use own_test::{OwnTest, portable_arg};
 pub use suite::{
     Bound, CaseContext, EMPTY, Engine, FileError, Needs, OwnFlags, PreparedTest, Scoring,
     SkippedByHost, Source, Strictness, SuiteKind, TERM_GRACE, TestError, TestFlags, TestKey,
@@ -111,6 +113,15 @@ pub trait TreeKind: Loader {
     fn query(&self, _selectors: &[Selector]) -> Result<RunnerQuery, OwnRunnerError> {
         Err(OwnRunnerError::Missing)
     }
+
+    /// Returns the question whose answer takes the place of our own reading, for the suites of these selectors. The
+    /// runner lists at least the selected tests, and leaves shards and filters to the planner.
+    ///
+    /// # Errors
+    /// Why the runner cannot answer in this run, in words for users.
+    fn question(&self, _selectors: &[&Selector]) -> Result<RunnerQuery, &'static str> {
+        Err("the tree has no runner")
+    }
 }
 
 /// Returns whether `is_suite` holds for any entry of the directory `suites`. It gets the entry's path and name.
@@ -196,6 +207,17 @@ pub struct Opened {
     pub warnings: Vec<String>,
     /// Warnings about what was not understood in a tree that is newer than the known versions.
     pub not_understood: Vec<String>,
+    /// Code that decides on the suite's tests, and that is not known in full. The tree's own runner is asked then.
+    pub unknown: Option<UnknownCode>,
+}
+
+/// Python of a tree that differs from all versions that were verified.
+#[derive(Debug)]
+pub struct UnknownCode {
+    /// The file or directory, relative to the root.
+    pub path: PathBuf,
+    /// Why not even a guess is possible, if it is not. Without an answer of the runner, the suite is refused then.
+    pub unreadable: Option<String>,
 }
 
 /// A question to a tree's own runner.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use flotilla_messages::{Arg, Expectation, Judge, Labels, Program, TestCase, TestName, Trial};
 
-use super::RunFacts;
+use super::{OwnTest, RunFacts};
 use crate::expectations::Outcomes;
 use crate::files::select::NameFilter;
 use crate::kit::cause::Cause;
@@ -146,6 +146,19 @@ pub trait SuiteKind: fmt::Debug + Send + Sync {
     /// The reason why the test cannot run.
     fn prepare(&self, test: TestRef<'_>) -> Result<Box<dyn PreparedTest>, TestError>;
 
+    /// Whether this kind can start and judge a test as the tree's own runner has described it.
+    fn can_follow(&self, _own: &OwnTest) -> bool {
+        false
+    }
+
+    /// Builds the test case of such a test. The status flags of `context` are only those that the runner cannot know.
+    ///
+    /// # Errors
+    /// The reason why the test cannot run.
+    fn follow(&self, _own: &OwnTest, _context: CaseContext<'_>) -> Result<TestCase, TestError> {
+        Err(FileError::NoSuchTest.into())
+    }
+
     /// Returns what another machine needs to run the tests that `filter` matches.
     ///
     /// # Errors
@@ -222,6 +235,11 @@ pub enum FileError {
 /// The key that identifies a test within its kind. Only the kind knows what the number means.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TestKey(pub u32);
+
+impl TestKey {
+    /// The key of a test that only the tree's own runner has found.
+    pub const FOREIGN: Self = Self(u32::MAX);
+}
 
 /// One of a suite's tests.
 #[derive(Clone, Copy, Debug)]

@@ -3,14 +3,15 @@
 //! module that it is about.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_messages::{
     Arg, Expectation, Judge, Labels, MarkedFlaky, NodeJudge, NodeTemplate, Outcome, ProcessSetup,
-    Streams, Supplied, System, TestCase,
+    Program, Streams, Supplied, System, TestCase,
 };
+use serde_json::Value;
 
 use super::checkout::NodeCheckout;
 use super::runtime::UNSET;
@@ -21,7 +22,8 @@ use super::tree::TESTCFG;
 use crate::expectations::Outcomes;
 use crate::files::read_text;
 use crate::kind::{
-    CaseContext, Mode, OwnFlags, PreparedTest, SkippedByHost, TERM_GRACE, TestError,
+    CaseContext, FileError, Mode, OwnFlags, OwnTest, PreparedTest, SkippedByHost, TERM_GRACE,
+    TestError, portable_arg,
 };
 use crate::kit::options::FlakyTests;
 use crate::kit::owned;
@@ -202,11 +204,6 @@ impl NodePrepared {
                 .filter(|(path, _)| path.exists())
                 .map(|(_, arg)| arg)
         };
-        let supplied = [
-            ("TEST_SERIAL_ID", Supplied::LeaseNumber),
-            ("TEST_THREAD_ID", Supplied::SlotNumber),
-            ("NODE_TEST_DIR", Supplied::Directory),
-        ];
         ProcessSetup {
             streams: if class == SuiteClass::Terminal {
                 Streams::Terminal { input: input() }
@@ -215,10 +212,7 @@ impl NodePrepared {
             },
             address_space,
             no_core: has_core_files && (class == SuiteClass::Abort || address_space.is_some()),
-            umask: Some(0o022),
-            abort_on_timeout: suite.checkout.run.options.node.abort_on_timeout,
-            needs_network: suite.needs_network(),
-            supplied: supplied.map(|(name, value)| (name.into(), value)).into(),
+            ..plain_process(suite)
         }
     }
 
@@ -240,26 +234,169 @@ impl NodePrepared {
             _ => of_build,
         }
     }
+}
 
-    /// Fails if the test needs an addon that was not built: it would only say that a module is missing.
-    fn check_built(&self) -> Result<(), TestError> {
-        let suite = &self.suite;
-
-        let Some((addon, _)) = self.test.file.split_once('/') else {
-            return Ok(());
-        };
-        let dir = suite.dir.path().join(addon);
-        if dir.join("binding.gyp").exists() && !dir.join("build").exists() {
-            let target = if suite.name == "addons" {
-                "addons".into()
-            } else {
-                format!("{}-tests", suite.name)
-            };
-            let dir = suite.checkout.run.relative(&dir).into();
-            return Err(NodeTestError::AddonNotBuilt { dir, target }.into());
-        }
-        Ok(())
+/// Returns how the process of an ordinary test is set up.
+fn plain_process(suite: &NodeSuite) -> ProcessSetup {
+    let supplied = [
+        ("TEST_SERIAL_ID", Supplied::LeaseNumber),
+        ("TEST_THREAD_ID", Supplied::SlotNumber),
+        ("NODE_TEST_DIR", Supplied::Directory),
+    ];
+    ProcessSetup {
+        streams: Streams::Files,
+        address_space: None,
+        no_core: false,
+        umask: Some(0o022),
+        abort_on_timeout: suite.checkout.run.options.node.abort_on_timeout,
+        needs_network: suite.needs_network(),
+        supplied: supplied.map(|(name, value)| (name.into(), value)).into(),
     }
+}
+
+/// Fails if the test of this name needs an addon that was not built: it would only say that a module is missing.
+fn check_built(suite: &NodeSuite, name: &str) -> Result<(), TestError> {
+    let Some((addon, _)) = name.split_once('/') else {
+        return Ok(());
+    };
+    let dir = suite.dir.path().join(addon);
+    if dir.join("binding.gyp").exists() && !dir.join("build").exists() {
+        let target = if suite.name == "addons" {
+            "addons".into()
+        } else {
+            format!("{}-tests", suite.name)
+        };
+        let dir = suite.checkout.run.relative(&dir).into();
+        return Err(NodeTestError::AddonNotBuilt { dir, target }.into());
+    }
+    Ok(())
+}
+
+/// Returns a case with what follows from the options and the status files, whoever has made its command.
+fn plain_case(
+    suite: &NodeSuite,
+    context: CaseContext<'_>,
+    args: Vec<Arg>,
+    patience: f64,
+    negative: bool,
+    template: Option<NodeTemplate>,
+) -> Result<TestCase, TestError> {
+    let checkout = &suite.checkout;
+    let options = &checkout.run.options.node;
+    if context.runs && !checkout.run.options.lists {
+        check_built(suite, &context.name.name)?;
+    }
+    let mut expectation = context.expectation(None);
+    let flaky = context
+        .outcomes
+        .has(Outcomes::FLAKY)
+        .then_some(options.flaky_tests);
+    let excused = if flaky == Some(FlakyTests::DontCare) {
+        excuse(&mut expectation)
+    } else {
+        Vec::new()
+    };
+    let judge = Judge::Node(NodeJudge {
+        negative,
+        forbids_deopts: options.check_deopts,
+        template,
+    });
+    Ok(TestCase {
+        prefix: [checkout.run.prefix.as_slice(), &checkout.around[0]].concat(),
+        term_grace: Some(if options.abort_on_timeout {
+            ABORT_GRACE
+        } else {
+            TERM_GRACE
+        }),
+        retries: (flaky == Some(FlakyTests::KeepRetrying)).then_some(RETRIES),
+        marked_flaky: flaky.map(|_| MarkedFlaky { excused }),
+        random_seed: None,
+        ..context.into_case(checkout.program.clone(), args, patience, judge, expectation)
+    })
+}
+
+/// Returns the place of the binary in a command of the tree's own runner.
+fn place_of_binary(suite: &NodeSuite, own: &OwnTest) -> Option<usize> {
+    let Program::Shell(binary) = &suite.checkout.program else {
+        return None;
+    };
+    let binary = binary.resolve(suite.checkout.run.root());
+    own.argv.iter().position(|word| binary == word.as_str())
+}
+
+/// Whether a test that the tree's own runner has described is of a kind that is known.
+pub fn can_follow(suite: &NodeSuite, own: &OwnTest) -> bool {
+    let has_known_judge =
+        own.judge.as_deref() == Some("exit code") || own.text("expected file").is_some();
+    let has_known_input = own.has("terminal") || !own.has("input");
+    has_known_judge && has_known_input && place_of_binary(suite, own).is_some()
+}
+
+/// Returns the case of a test that the tree's own runner has described.
+///
+/// # Errors
+/// Its addon is not built.
+pub fn follow(
+    suite: &NodeSuite,
+    own: &OwnTest,
+    context: CaseContext<'_>,
+) -> Result<TestCase, TestError> {
+    let NodeCheckout {
+        run,
+        around,
+        runtime,
+        ..
+    } = &*suite.checkout;
+    let root = run.root();
+    let file = own.file.clone().unwrap_or_default();
+    let binary = place_of_binary(suite, own).ok_or(FileError::NoSuchTest)?;
+    // Flags must come before the script, which is the test's file unless `--worker` puts another in front of it.
+    let words = &own.argv[binary + 1..];
+    let script = words
+        .iter()
+        .position(|word| Path::new(word).is_absolute() && Path::new(word).is_file());
+    let (flags, scripts) = words.split_at(script.unwrap_or(0));
+    let words = [
+        flags,
+        &context.status_flags,
+        &run.build.extra_flags,
+        scripts,
+        &around[1],
+    ]
+    .concat();
+    let args = words.iter().map(|word| portable_arg(word, root)).collect();
+
+    let terminal = own.has("terminal");
+    let template = (own.judge.as_deref() != Some("exit code")).then(|| NodeTemplate {
+        basename: file.file_name().unwrap_or_default().display().to_string(),
+        terminal,
+    });
+    let input = own
+        .has("input")
+        .then(|| Arg::below(root, &file.with_extension("in")));
+    let process = ProcessSetup {
+        streams: if terminal {
+            Streams::Terminal { input }
+        } else {
+            Streams::Files
+        },
+        address_space: own.facts.get("address space").and_then(Value::as_u64),
+        no_core: own.has("ban on core files"),
+        ..plain_process(suite)
+    };
+    let mut case = plain_case(
+        suite,
+        context,
+        args,
+        1.0,
+        own.has("inverted outcome"),
+        template,
+    )?;
+    case.prefix.extend_from_slice(&own.argv[..binary]);
+    case.env.clone_from(&runtime.env);
+    case.serial = own.has("serial execution");
+    case.process = Some(Box::new(process));
+    Ok(own.applied_to(case, root))
 }
 
 /// Adds all outcomes to the expected ones, and returns those that were not among them.
@@ -308,59 +445,33 @@ impl PreparedTest for NodePrepared {
             serial,
             ..
         } = &*self.suite;
-        let options = &checkout.run.options.node;
-        if context.runs && !checkout.run.options.lists {
-            self.check_built()?;
-        }
         let mut env = self.env()?;
         let args = self.args(&context, &mut env);
         let template = self.has_expected_output().then(|| NodeTemplate {
             basename: self.test.file.clone(),
             terminal: config.class == SuiteClass::Terminal,
         });
-        let mut expectation = context.expectation(None);
-        let flaky = context
-            .outcomes
-            .has(Outcomes::FLAKY)
-            .then_some(options.flaky_tests);
-        let excused = if flaky == Some(FlakyTests::DontCare) {
-            excuse(&mut expectation)
-        } else {
-            Vec::new()
-        };
-        let expected_file = template.is_some().then(|| self.beside("out").1);
-        let judge = Judge::Node(NodeJudge {
-            // Another runtime need not have the bugs that `known_issues` records.
-            negative: (config.negative && checkout.runtime.is_node) || options.expect_fail,
-            forbids_deopts: options.check_deopts,
-            template,
-        });
+        // Another runtime need not have the bugs that `known_issues` records.
+        let negative =
+            (config.negative && checkout.runtime.is_node) || checkout.run.options.node.expect_fail;
         Ok(TestCase {
-            prefix: [checkout.run.prefix.as_slice(), &checkout.around[0]].concat(),
             unset_env: UNSET
                 .into_iter()
                 .filter(|name| !env.contains_key(*name))
                 .map(String::from)
                 .collect(),
             env,
-            term_grace: Some(if options.abort_on_timeout {
-                ABORT_GRACE
-            } else {
-                TERM_GRACE
-            }),
-            expected_file,
-            retries: (flaky == Some(FlakyTests::KeepRetrying)).then_some(RETRIES),
+            expected_file: template.is_some().then(|| self.beside("out").1),
             serial: *serial,
-            marked_flaky: flaky.map(|_| MarkedFlaky { excused }),
             process: Some(Box::new(self.process())),
-            random_seed: None,
-            ..context.into_case(
-                checkout.program.clone(),
+            ..plain_case(
+                &self.suite,
+                context,
                 args,
                 self.patience(),
-                judge,
-                expectation,
-            )
+                negative,
+                template,
+            )?
         })
     }
 }

@@ -150,11 +150,10 @@ fn status_files(run: &RunFacts) -> Result<Vec<NodeStatus>, OpenError> {
     let test_root = &run.test_root;
     let mut paths = vec![test_root.join("root.status")];
     for suite in tree::suites(run.root(), test_root) {
-        let dir = test_root.join(suite);
-        match testcfg(&run.root().at(&dir)) {
-            Ok(config) => paths.push(dir.join(config.section + ".status")),
-            // If the suite is selected, it is refused with this reason.
-            Err(error) => log::debug!("{} has no status file that counts: {error}", dir.display()),
+        let dir = test_root.join(&suite);
+        let config = testcfg(&run.root().at(&dir)).unwrap_or_else(|_| Testcfg::guess(&suite));
+        if tree::is_suite(&dir) {
+            paths.push(dir.join(config.section + ".status"));
         }
     }
     let mut files = Vec::new();

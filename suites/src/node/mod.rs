@@ -1,8 +1,9 @@
-//! The tests of a Node.js checkout, by the rules of its `tools/test.py` (Node 18 to 25), on Node or
-//! another runtime.
+//! The tests of a Node.js checkout, by the rules of its `tools/test.py` on Node or another
+//! runtime.
 //!
-//! No Python is executed for a run. Where versions differ, the text of the tree's own scripts
-//! decides ([`script`]). [`NodeTree`] finds the version and the binary. With the first suite, the
+//! If the tree's Python is known in full, none is executed for a run. Where known versions differ,
+//! the text of their scripts decides ([`script`]). Any other Python is asked ([`own_listing`]).
+//! [`NodeTree`] finds the version and the binary. With the first suite, the
 //! [`checkout`] is opened: it reads all [`status`] files, since each may have rules for any suite,
 //! and asks the [`runtime`] about itself. A suite's [`testcfg`] says which files are tests and how
 //! they run.
@@ -11,7 +12,6 @@ mod case;
 mod checkout;
 mod expression;
 mod own_listing;
-mod path_pattern;
 mod runtime;
 mod script;
 mod select;

@@ -1,50 +1,131 @@
 //! Asks Node's own runner which tests it would run with the options of a run.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::Path;
 
 use flotilla_messages::Program;
 use flotilla_messages::case::normalize;
 
+use super::tree::{RUNNER, suites};
 use crate::files::python::{PythonScript, option};
+use crate::files::select::{Pattern, Selector};
 use crate::kind::{RunFacts, RunnerQuery};
+use crate::kit::error::ListError;
 use crate::kit::options::FlakyTests;
 
 const SCRIPT: PythonScript = PythonScript {
     purpose: "asks tools/test.py what it would run",
     source: include_str!("own_listing.py"),
     max_output: PythonScript::MAX_LISTING,
+    patience: 1,
 };
 
-/// Returns the question for a run.
-pub fn query(run: &RunFacts) -> RunnerQuery {
-    let is_built = match run.engine() {
-        Program::Shell(binary) => Path::new(&binary.resolve(run.root())).exists(),
-        Program::Builtin => true,
-    };
-    RunnerQuery {
-        runner: "tools/test.py",
-        script: SCRIPT,
-        args: arguments(run),
-        is_built,
-        widened: Vec::new(),
-    }
-}
+/// The most tests of one suite that are named to the runner, which lists the suite anew for each.
+const MAX_NAMED: usize = 20;
 
-/// Returns the options and tests for Node's runner that mean the same as those of a run.
-fn arguments(run: &RunFacts) -> Vec<OsString> {
+/// Returns the question of `runner verify`.
+pub fn query(run: &RunFacts) -> RunnerQuery {
     let options = &run.options;
-    let node = &run.options.node;
-    let flaky_tests = match node.flaky_tests {
+    let flaky_tests = match options.node.flaky_tests {
         FlakyTests::Run => "run",
         FlakyTests::Skip => "skip",
         FlakyTests::DontCare => "dontcare",
         FlakyTests::KeepRetrying => "keep_retrying",
     };
+    let mut args = arguments(run);
+    args.push(option("--flaky-tests", flaky_tests));
+    if let Some(shard) = options.shard {
+        let (id, count) = shard.id_and_count();
+        args.push(option("--run", format!("{id},{count}")));
+    }
+    let special_command = options.node.special_command.iter();
+    args.extend(special_command.map(|words| option("--special-command", words)));
+    args.extend(options.tests.iter().map(|text| from_test_root(text, run)));
+    RunnerQuery {
+        runner: RUNNER,
+        script: SCRIPT,
+        args,
+        is_built: is_built(run),
+        widened: Vec::new(),
+    }
+}
+
+/// Returns the question about the suites of these selectors.
+pub fn question(run: &RunFacts, selectors: &[&Selector]) -> RunnerQuery {
+    let (asked, others): (Vec<_>, Vec<_>) = suites(run.root(), &run.test_root)
+        .into_iter()
+        .partition(|suite| selectors.iter().any(|it| it.suite == *suite));
+    let mut args = vec![others.join(",").into()];
+    args.extend(arguments(run));
+    for suite in asked {
+        let own = selectors.iter().filter(|it| it.suite == suite);
+        let patterns: Vec<_> = own.map(|it| &it.pattern).collect();
+        for name in first_components(&patterns).unwrap_or_else(|| ["*".into()].into()) {
+            args.push(format!("test/{suite}/{name}").into());
+        }
+    }
+    RunnerQuery {
+        script: PythonScript {
+            max_output: PythonScript::MAX_ANSWER,
+            ..SCRIPT
+        },
+        args,
+        ..query(run)
+    }
+}
+
+/// Returns patterns of the runner that cover the given ones and do not overlap; `None` if it takes the whole suite.
+fn first_components(patterns: &[&Pattern]) -> Option<BTreeSet<String>> {
+    if let [Pattern::Components(only)] = patterns {
+        return Some([only.first_of_name().into()].into());
+    }
+    let mut names = BTreeSet::new();
+    for pattern in patterns {
+        let (Pattern::Exact(name) | Pattern::Below(name)) = pattern else {
+            return None;
+        };
+        let first = name.split('/').next()?;
+        if !first
+            .chars()
+            .all(|c| c.is_alphanumeric() || "-_.".contains(c))
+        {
+            return None;
+        }
+        names.insert(first.replace('.', "[.]"));
+    }
+    (names.len() <= MAX_NAMED).then_some(names)
+}
+
+/// Asks which of these suites run by default.
+///
+/// # Errors
+/// The runner fails.
+pub fn default_suites(run: &RunFacts, all: &[String]) -> Result<BTreeSet<String>, ListError> {
+    let mut args = vec!["".into(), option("--default-suites", all.join(","))];
+    args.extend(arguments(run));
+    let script = PythonScript {
+        max_output: PythonScript::MAX_ANSWER,
+        ..SCRIPT
+    };
+    script.run(args, &run.options.listings)?.values().collect()
+}
+
+/// Whether there is the binary, without which the runner lists nothing.
+pub fn is_built(run: &RunFacts) -> bool {
+    match run.engine() {
+        Program::Shell(binary) => Path::new(&binary.resolve(run.root())).exists(),
+        Program::Builtin => true,
+    }
+}
+
+/// Returns the options for Node's runner that give tests the commands and the expectations which they have in a run.
+fn arguments(run: &RunFacts) -> Vec<OsString> {
+    let options = &run.options;
+    let node = &run.options.node;
     let mut args = vec![
         option("--test-root", &run.test_root),
         option("--mode", run.build.mode.label()),
-        option("--flaky-tests", flaky_tests),
         option("--skip-tests", node.skip_tests.join(",")),
     ];
     if let Program::Shell(binary) = run.engine() {
@@ -55,16 +136,7 @@ fn arguments(run: &RunFacts) -> Vec<OsString> {
             .timeout
             .map(|seconds| option("--timeout", seconds.to_string())),
     );
-    if let Some(shard) = options.shard {
-        let (id, count) = shard.id_and_count();
-        args.push(option("--run", format!("{id},{count}")));
-    }
     args.extend(node.args.iter().map(|word| option("--node-args", word)));
-    args.extend(
-        node.special_command
-            .iter()
-            .map(|words| option("--special-command", words)),
-    );
     args.extend(node.build_type.iter().map(|name| option("--type", name)));
     let switches = [
         (node.expect_fail, "--expect-fail"),
@@ -77,7 +149,6 @@ fn arguments(run: &RunFacts) -> Vec<OsString> {
             .filter(|(is_on, _)| *is_on)
             .map(|(_, switch)| switch.into()),
     );
-    args.extend(options.tests.iter().map(|text| from_test_root(text, run)));
     args
 }
 

@@ -1,5 +1,6 @@
 //! What a tree's own runner does, as far as versions of Node differ. A tree without it gets the newest rules.
 
+use super::tree::{RUNNER, TESTPY};
 use flotilla_os::ReadRoot;
 
 use crate::files::read_text_if_there;
@@ -49,8 +50,8 @@ impl OwnRunner {
     pub fn read(root: &ReadRoot) -> Result<Self, OpenError> {
         let text = |file| read_text_if_there(root, &root.join(file));
         Ok(Self::from_scripts(
-            text("tools/test.py")?.as_deref(),
-            &text("test/testpy/__init__.py")?.unwrap_or_default(),
+            text(RUNNER)?.as_deref(),
+            &text(TESTPY)?.unwrap_or_default(),
         ))
     }
 

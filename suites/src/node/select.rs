@@ -1,12 +1,13 @@
 //! Subsystems and regular expressions on the command line (Node 24 `tools/test.py`: `ArgsToTestPaths`).
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
+use crate::syntax::path_pattern::PathPattern;
 use flotilla_messages::nearest::nearest;
 use flotilla_os::ReadRoot;
 
 use super::checkout::testcfg;
-use super::path_pattern::PathPattern;
 use super::testcfg::{NodeTest, SuiteClass, find, without_extension};
 use super::tree::TESTCFG;
 use crate::files::select::{Origin, Pattern, Selector};
@@ -40,12 +41,9 @@ pub fn check(
             ),
         };
     }
-    Ok(
-        (is_other_entry(text, test_root, suites) && matching(text, test_root, suites).is_none())
-            .then(|| {
-                format!("{text} is ignored: it is not a directory with a {TESTCFG} or a suite.toml")
-            }),
-    )
+    Ok((is_other_entry(text, test_root, suites)
+        && matching(text, test_root, suites, &|_| false).is_none())
+    .then(|| format!("{text} is ignored: it is not a directory with a {TESTCFG} or a suite.toml")))
 }
 
 /// Returns the test or the subsystem that a word may have been meant to select.
@@ -97,19 +95,30 @@ fn tests(test_root: &ReadRoot, suite: &str) -> Result<Vec<NodeTest>, ReadError> 
 }
 
 /// Returns the selectors for a subsystem such as `fs`, or for a path with patterns. `None` for any other text, and if no
-/// test matches: the rules of all trees then apply, with their suggestions.
-pub fn selectors(text: &str, test_root: &ReadRoot, suites: &[String]) -> Option<Vec<Selector>> {
+/// test matches: the rules of all trees then apply, with their suggestions. `is_asked` says of a suite whether only the
+/// tree's own runner can list it.
+pub fn selectors(
+    text: &str,
+    test_root: &ReadRoot,
+    suites: &[String],
+    is_asked: &dyn Fn(&str) -> bool,
+) -> Option<Vec<Selector>> {
     if text
         .strip_prefix("test/")
         .is_some_and(|path| is_other_file(path, test_root))
     {
         return Some(Vec::new());
     }
-    matching(text, test_root, suites)
+    matching(text, test_root, suites, is_asked)
         .or_else(|| is_other_entry(text, test_root, suites).then(Vec::new))
 }
 
-fn matching(text: &str, test_root: &ReadRoot, suites: &[String]) -> Option<Vec<Selector>> {
+fn matching(
+    text: &str,
+    test_root: &ReadRoot,
+    suites: &[String],
+    is_asked: &dyn Fn(&str) -> bool,
+) -> Option<Vec<Selector>> {
     let is_subsystem = text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
         && !suites.iter().any(|it| it == text);
     let path = text.strip_prefix("test/").unwrap_or(text);
@@ -129,7 +138,7 @@ fn matching(text: &str, test_root: &ReadRoot, suites: &[String]) -> Option<Vec<S
         }
         false => return None,
     };
-    let pattern = PathPattern::new(&pattern).ok()?;
+    let pattern = Arc::new(PathPattern::new(&pattern).ok()?);
     let mut selectors = Vec::new();
     for suite in suites.iter().filter(|suite| pattern.matches_suite(suite)) {
         let selector = |pattern| Selector {
@@ -140,6 +149,17 @@ fn matching(text: &str, test_root: &ReadRoot, suites: &[String]) -> Option<Vec<S
         };
         if pattern.takes_whole_suites() {
             selectors.push(selector(Pattern::All));
+            continue;
+        }
+        if is_asked(suite) {
+            selectors.push(selector(Pattern::Components(Arc::clone(&pattern))));
+            // The name of a test that a program has listed may have any character, as in `a.any.html?variant`.
+            let name = path
+                .strip_prefix(suite.as_str())
+                .and_then(|it| it.strip_prefix('/'));
+            if let Some(name) = name.filter(|name| name.contains('/')) {
+                selectors.push(selector(Pattern::Exact(name.into())));
+            }
             continue;
         }
         match tests(test_root, suite) {

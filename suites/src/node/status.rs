@@ -6,10 +6,10 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::syntax::path_pattern::PathPattern;
 use flotilla_messages::nearest::{hint, nearest};
 
 use super::expression::{StatusExpr, StatusScope};
-use super::path_pattern::PathPattern;
 use super::testcfg::NodeTest;
 use crate::expectations::entries::matches_nothing;
 use crate::expectations::{Outcomes, SourceRule, StatusFile};

@@ -4,14 +4,14 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use flotilla_messages::{Program, System};
+use flotilla_messages::{Program, System, TestCase};
 use flotilla_os::files::DiskSpace;
 
-use super::case::NodePrepared;
+use super::case::{self, NodePrepared};
 use super::checkout::NodeCheckout;
 use super::testcfg::{NodeTest, SuiteClass, Testcfg};
 use crate::files::select::NameFilter;
-use crate::kind::{Bound, Engine, Needs, TestKey};
+use crate::kind::{Bound, CaseContext, Engine, Needs, OwnTest, TestKey};
 use crate::kind::{FileError, PreparedTest, Scoring, Source, SuiteKind, TestError, TestRef};
 use crate::kit::error::ReadError;
 use crate::kit::place::Place;
@@ -166,7 +166,7 @@ impl SuiteKind for Arc<NodeSuite> {
 
     fn has_twin(&self, test: TestKey) -> bool {
         // The module follows the script of its name.
-        self.detail(test).is_some() || self.detail(TestKey(test.0 + 1)).is_some()
+        self.detail(test).is_some() || self.detail(TestKey(test.0.saturating_add(1))).is_some()
     }
 
     fn keeps_lang(&self) -> bool {
@@ -216,6 +216,14 @@ impl SuiteKind for Arc<NodeSuite> {
             self,
             self.test(test.key).ok_or(FileError::NoSuchTest)?,
         )?))
+    }
+
+    fn can_follow(&self, own: &OwnTest) -> bool {
+        case::can_follow(self, own)
+    }
+
+    fn follow(&self, own: &OwnTest, context: CaseContext<'_>) -> Result<TestCase, TestError> {
+        case::follow(self, own, context)
     }
 
     fn needs(&self, _: &str, _: &NameFilter) -> Result<Needs, Bound> {

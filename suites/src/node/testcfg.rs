@@ -84,6 +84,17 @@ impl Testcfg {
         Self::from_usual_form(&lines).or_else(|error| Self::from_program(&lines).ok_or(error))
     }
 
+    /// Returns the likeliest content of a file that is not understood. The tree's own runner has the last word on it.
+    pub fn guess(suite: &str) -> Self {
+        Self {
+            class: SuiteClass::Simple,
+            section: suite.into(),
+            negative: false,
+            reads_env: false,
+            is_exact: false,
+        }
+    }
+
     /// Reads the usual form. The error is the first line that differs from it.
     fn from_usual_form(lines: &[String]) -> Result<Self, TestcfgError> {
         let differs = |line: &str| TestcfgError::Line(line.into());
@@ -99,7 +110,7 @@ impl Testcfg {
         // The usual file imports `testpy`, and has one function that returns
         // `testpy.KINDTestConfiguration(context, root, SECTION)`. A suite whose tests must fail
         // first copies the context and sets `expect_fail` in it. Any other line could change which
-        // tests run, so the suite is refused rather than guessed at.
+        // tests run, so the file is not guessed at.
         let (context, last, more) = match &rest.collect::<Vec<_>>()[..] {
             &[
                 FUNCTION,

@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
+use crate::files::known::KnownCode;
 use flotilla_messages::CrashRule;
 use flotilla_messages::System;
 use flotilla_os::ReadRoot;
@@ -12,12 +13,13 @@ use super::checkout::{NodeCheckout, testcfg};
 use super::script::OwnRunner;
 use super::status::RuledSuite;
 use super::suite::{NodeSuite, is_serial};
-use super::testcfg::{SuiteClass, find, without_extension};
+use super::testcfg::{SuiteClass, Testcfg, find, without_extension};
 use super::{own_listing, select};
 use crate::expectations::Vocabulary;
 use crate::files::select::{Pattern, Selector};
 use crate::kind::{
     Candidate, DEFAULT, Loader, Opened, Opening, RunFacts, RunnerQuery, TreeKind, TreeRules, Typed,
+    UnknownCode,
 };
 use crate::kit::error::{OpenError, OwnRunnerError};
 use crate::kit::options::{Options, Sharding};
@@ -27,6 +29,8 @@ use crate::v8::foreign_build;
 #[derive(Debug)]
 pub struct NodeTree {
     run: Arc<RunFacts>,
+    /// The file of the tree's own runner that differs from those of the known versions, if any does.
+    unknown_runner: Option<&'static str>,
     /// Opened with the first suite.
     checkout: OnceLock<Arc<NodeCheckout>>,
 }
@@ -37,14 +41,30 @@ impl NodeTree {
     /// # Errors
     /// An invalid option, or a file of the tree that cannot be read.
     pub fn read(options: Options) -> Result<Self, OpenError> {
+        let unknown_runner = unknown_runner(&options.root);
+        let mut run = facts(options)?;
+        let tests = &run.options.tests;
+        let runs_default = tests.is_empty() || tests.iter().any(|it| it == DEFAULT);
+        if unknown_runner.is_some() && runs_default && !run.options.untrusted {
+            ask_for_default_suites(&mut run);
+        }
         Ok(Self {
-            run: Arc::new(facts(options)?),
+            run: Arc::new(run),
+            unknown_runner,
             checkout: OnceLock::new(),
         })
     }
 
     fn test_root(&self) -> ReadRoot {
         self.run.root().at(&self.run.test_root)
+    }
+
+    /// Whether the tree's own runner is asked for the tests of a suite.
+    fn is_asked(&self, suite: &str) -> bool {
+        let is_exact = || testcfg(&self.test_root().at(suite)).is_ok_and(|config| config.is_exact);
+        is_suite(&self.run.test_root.join(suite))
+            && (self.unknown_runner.is_some()
+                || self.run.root().join(RUNNER).is_file() && !is_exact())
     }
 
     fn checkout(&self, warnings: &mut Vec<String>) -> Result<&Arc<NodeCheckout>, OpenError> {
@@ -58,24 +78,43 @@ impl NodeTree {
     fn open(&self, Opening { name, dir, .. }: &Opening<'_>) -> Result<Opened, OpenError> {
         let shown = self.run.relative(dir.path());
         let file = shown.join(TESTCFG);
-        let config = match testcfg(&self.run.root().at(dir.path())) {
-            Ok(config) => config,
-            Err(reason) => {
-                let refused = format!("the suite {name} is refused: {}: {reason}", file.display());
-                return Ok(Opened {
-                    refused: Some(refused),
-                    ..Opened::default()
-                });
-            }
-        };
+        let config = testcfg(&self.run.root().at(dir.path()));
+        let is_exact = config.as_ref().is_ok_and(|config| config.is_exact);
+        let unreadable = config.as_ref().err().map(ToString::to_string);
+        let has_runner = self.run.root().join(RUNNER).is_file();
+        if !has_runner && let Some(reason) = &unreadable {
+            let refused = format!("the suite {name} is refused: {}: {reason}", file.display());
+            return Ok(Opened {
+                refused: Some(refused),
+                ..Opened::default()
+            });
+        }
+        let config = config.unwrap_or_else(|_| Testcfg::guess(name));
         let mut warnings = Vec::new();
         let checkout = Arc::clone(self.checkout(&mut warnings)?);
-        if !config.is_exact {
+        // The runner can say how tests start, but not how their output is judged.
+        let may_judge = || {
+            self.run
+                .root()
+                .text(&file)
+                .is_some_and(|it| it.contains("IsFailureOutput"))
+        };
+        if !is_exact && (!has_runner || may_judge()) {
+            let rules = if has_runner {
+                "rules for output"
+            } else {
+                "rules"
+            };
             warnings.push(format!(
-                "{} differs from those of Node 18 to 25, whose rules apply",
+                "{} differs from those of Node 18 to 25, whose {rules} apply",
                 file.display()
             ));
         }
+        let path = if has_runner && !is_exact {
+            Some(file)
+        } else {
+            self.unknown_runner.map(PathBuf::from)
+        };
         let tests = find(&self.run.root().at(dir.path()), config.class)?;
         let ruled = RuledSuite {
             name,
@@ -99,6 +138,7 @@ impl NodeTree {
             suite: Some(Box::new(Arc::new(suite))),
             status,
             warnings,
+            unknown: path.map(|path| UnknownCode { path, unreadable }),
             ..Opened::default()
         })
     }
@@ -117,7 +157,9 @@ impl TreeKind for NodeTree {
     }
 
     fn selectors(&self, text: &str, suites: &[String]) -> Option<Vec<Selector>> {
-        select::selectors(text, &self.test_root(), suites)
+        select::selectors(text, &self.test_root(), suites, &|suite| {
+            self.is_asked(suite)
+        })
     }
 
     fn check_typed(&self, text: &str, suites: &[String]) -> Result<Option<String>, OpenError> {
@@ -130,6 +172,16 @@ impl TreeKind for NodeTree {
 
     fn query(&self, _: &[Selector]) -> Result<RunnerQuery, OwnRunnerError> {
         Ok(own_listing::query(&self.run))
+    }
+
+    fn question(&self, selectors: &[&Selector]) -> Result<RunnerQuery, &'static str> {
+        if !own_listing::is_built(&self.run) {
+            return Err("that takes a binary of Node");
+        }
+        if self.checkout.get().is_some_and(|it| !it.runtime.is_node) {
+            return Err("it knows no runtime but Node");
+        }
+        Ok(own_listing::question(&self.run, selectors))
     }
 }
 
@@ -166,6 +218,8 @@ impl Loader for NodeTree {
 pub const TESTCFG: &str = "testcfg.py";
 /// The module with the kinds of suites, relative to the root.
 pub const TESTPY: &str = "test/testpy/__init__.py";
+/// The tree's own runner, relative to the root.
+pub const RUNNER: &str = "tools/test.py";
 const HEADER: &str = "src/node_version.h";
 const NODE: &str = "node";
 
@@ -207,6 +261,47 @@ pub fn version(root: &ReadRoot) -> Option<String> {
         )
     };
     root.text(HEADER).and_then(of_header).or_else(of_copy)
+}
+
+/// Returns the first two numbers of the tree's version.
+fn release(root: &ReadRoot) -> Option<(u32, u32)> {
+    let version = version(root)?;
+    let mut numbers = version.split('.').map(str::parse);
+    Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
+}
+
+/// Returns a file of the tree's own runner that is not known in full. A copy of the tests has no runner to ask.
+fn unknown_runner(root: &ReadRoot) -> Option<&'static str> {
+    if !root.join(RUNNER).is_file() {
+        return None;
+    }
+    let known = KnownCode {
+        table: include_str!("known_code.txt"),
+        version: release(root),
+    };
+    [RUNNER, TESTPY]
+        .into_iter()
+        .find(|file| !known.has(file, root, &[file]))
+}
+
+/// Puts the runner's default suites in the place of those that its text seems to name.
+fn ask_for_default_suites(run: &mut RunFacts) {
+    let mut all = suites(run.root(), &run.test_root);
+    let own = match own_listing::default_suites(run, &all) {
+        Ok(own) => own,
+        // The question about each suite fails in the same way, and the user is told then.
+        Err(error) => return log::debug!("{RUNNER} does not name its default suites: {error}"),
+    };
+    let seeming = run.group(DEFAULT).unwrap_or_default();
+    all.retain(|suite| {
+        let is_of_runner = is_suite(&run.test_root.join(suite));
+        if is_of_runner {
+            own.contains(suite)
+        } else {
+            seeming.contains(suite)
+        }
+    });
+    run.groups = vec![(DEFAULT.into(), all)];
 }
 
 /// Returns the directories in which the options let the binary be, in the order in which they are tried, each with the
@@ -279,14 +374,7 @@ pub fn facts(options: Options) -> Result<RunFacts, OpenError> {
     let mut by_default = suites(&options.root, &options.test_root());
     by_default.retain(|suite| !ignored.contains(suite));
 
-    let release = version(&options.root).and_then(|version| {
-        let mut numbers = version.split('.').map(str::parse::<u32>);
-        Some(format!(
-            "Node.js {}.{}",
-            numbers.next()?.ok()?,
-            numbers.next()?.ok()?
-        ))
-    });
+    let release = release(&options.root).map(|(major, minor)| format!("Node.js {major}.{minor}"));
     let rules = TreeRules {
         vocabulary: Vocabulary::Classic,
         crashes: CrashRule::V8,

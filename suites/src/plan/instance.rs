@@ -9,7 +9,7 @@ use flotilla_messages::{
 use super::narrow::Exclusion;
 use super::test::Test;
 use crate::expectations::{AppliedRule, Outcomes, TestSettings};
-use crate::kind::{CaseContext, Strictness, TestError, TestFlags, Variant};
+use crate::kind::{CaseContext, OwnTest, Strictness, TestError, TestFlags, Variant};
 use crate::kit::options::{Filter, Framework};
 use crate::syntax::filter::TestProperty;
 
@@ -119,6 +119,8 @@ pub struct Instance<'a> {
     pub key: InstanceKey,
     /// The words that the expectations have for this instance.
     pub outcomes: Outcomes,
+    /// The instance as the tree's own runner has described it, if it has.
+    pub own: Option<&'a OwnTest>,
 }
 
 impl<'a> Instance<'a> {
@@ -153,6 +155,10 @@ impl<'a> Instance<'a> {
         let Self { test, key, .. } = self;
         let status = &test.suite.status;
         let mut flags = status.flags(test.subject(), key.variant, key.strict);
+        if self.own.is_some() {
+            // The runner's command has those of the suite's own status file, which come first.
+            flags.drain(..status.own().flags(test.name, key.variant).len());
+        }
         if status.has_feature_flags() {
             let of_features = test.ask(|source| status.feature_flags(source.features()));
             flags.extend(of_features.unwrap_or_default());
@@ -246,7 +252,10 @@ impl<'a> Instance<'a> {
             build: 0,
             slow: self.test.tree.is_slow(self.outcomes),
             heavy: self.outcomes.has(Outcomes::HEAVY),
-            serial: self.test.suite.kind.is_serial(),
+            serial: match self.own {
+                Some(own) => own.has("serial execution"),
+                None => self.test.suite.kind.is_serial(),
+            },
             group: self.settings().test_group(),
             history_key: history_key(&self.stable_id()),
             priority: None,
@@ -426,12 +435,18 @@ impl<'a> Instance<'a> {
                 reason: reason.to_string(),
             })
         };
-        let prepared = self.test.prepared();
-        let source = prepared.as_deref().map_err(unrunnable)?;
         let expects = |flags: Option<TestFlags<'_>>| self.expectation(flags);
-        let mut case = source
-            .case(self.context(&expects))
-            .map_err(|error| unrunnable(&error))?;
+        let context = self.context(&expects);
+        let case = match self.own {
+            Some(own) => suite.kind.follow(own, context),
+            None => self
+                .test
+                .prepared()
+                .as_deref()
+                .map_err(unrunnable)?
+                .case(context),
+        };
+        let mut case = case.map_err(|error| unrunnable(&error))?;
         self.settings().apply(&mut case);
         if tree.run.options.expects_passes {
             case.expectation = Expectation::pass();
@@ -479,6 +494,9 @@ impl<'a> Instance<'a> {
             outcomes = vec![Outcome::Fail];
         } else if self.outcomes.has(fails) {
             reason = self.rule_with(fails).map(|rule| rule.to_string());
+            if reason.is_none() && self.own.is_some() {
+                reason = Some("The tree's own runner expects this, for example of flags that contradict each other.".into());
+            }
         }
         // The number fuzzer tolerates timeouts and passes (V8 13.3 `testproc/expectation.py`).
         if self.is_fuzzed() {
@@ -490,6 +508,7 @@ impl<'a> Instance<'a> {
         }
         let status = suite.status.own();
         let doubt = match status.doubt(name, self.key.variant) {
+            _ if self.own.is_some() => suite.doubt.clone(),
             Some((rule, unknown)) => Some(format!(
                 "Rule '{}' ({}) in {}:{} may apply: {unknown}.",
                 rule.rule,

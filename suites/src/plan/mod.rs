@@ -2,7 +2,8 @@
 //!
 //! [`open`] reports everything that is wrong with a tree before a test runs. It reads the tree by
 //! one of the [`kinds`], lets [`choose`] resolve what the user typed into suites and selectors, and
-//! opens those suites. The result is a [`Tree`](tree::Tree). At first use it walks its suites into
+//! opens those suites. If their Python is not known, the tree's own runner gives an [`answer`].
+//! The result is a [`Tree`](tree::Tree). At first use it walks its suites into
 //! a compact table ([`test_files`]), less what [`narrow`] takes away. Each row of that table is a
 //! [`test`](mod@test), which has an [`instance`] for each variant and mode. Instances are what a
 //! [`shard`] divides and what becomes a test case. [`products`] combines the trees of several
@@ -12,6 +13,7 @@
 //! [`inputs`] that another machine needs, and the [`provenance`] of a test's flags and
 //! expectations. The lister and all threads that run tests share an opened tree.
 
+mod answer;
 pub mod choose;
 pub mod description;
 

@@ -185,7 +185,7 @@ impl Narrowing {
             TestProperty::NameRegex(regex) => Some(regex.matches(test.name)),
             TestProperty::Changed(revision) => {
                 let changed = self.facts.changed.get(revision)?;
-                Some(match suite.kind.source(test) {
+                Some(match suite.source(test) {
                     // The test may be a link to a file that was changed.
                     Source::File(path) => {
                         changed.has_test(&path)
@@ -340,7 +340,11 @@ impl Tree {
         // is not known.
         let mut known: HashSet<&str> = selectors()
             .filter(|(i, selector)| {
-                self.test_files().matched(*i) || self.narrowing.is_dropped(&selector.suite)
+                let is_refused =
+                    !self.gaps.refused.is_empty() && self.suite(&selector.suite).is_none();
+                self.test_files().matched(*i)
+                    || is_refused
+                    || self.narrowing.is_dropped(&selector.suite)
             })
             .map(|(_, selector)| selector.text.as_str())
             .collect();

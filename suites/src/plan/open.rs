@@ -1,10 +1,11 @@
 //! Opens a tree. All errors that are possible before a test runs are detected here.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use flotilla_messages::with_bytes_shown;
 
+use super::answer::{AnswerError, Inquiry};
 use super::choose::{Selected, SelectionContext};
 use super::instance::InstanceKey;
 use super::kinds::{Kinds, SUITE_FILE};
@@ -16,7 +17,7 @@ use crate::expectations::entries::Layer;
 use crate::expectations::{EntryFile, Expectations, Reading};
 use crate::expectations::{Purpose, read_given};
 use crate::files::select::{NameFilter, Origin, Pattern, Selector};
-use crate::kind::{Candidate, DEFAULT, Missing, Opening, RunFacts, Variant};
+use crate::kind::{Candidate, DEFAULT, Missing, Opening, RunFacts, UnknownCode, Variant};
 use crate::kit::error::OpenError;
 use crate::kit::options::Options;
 use crate::kit::place::Place;
@@ -75,10 +76,17 @@ impl Tree {
             given: &given,
             doubt,
         };
-        let mut suites = Vec::new();
+        let mut opened = Vec::new();
         for candidate in chosen {
-            suites.extend(opener.open(candidate, &mut notes)?);
+            opened.extend(opener.open(candidate, &mut notes)?);
         }
+        let inquiry = Inquiry {
+            run: &run,
+            tree: &*kinds.own,
+            selectors: &selectors,
+            variants: reading.selected,
+        };
+        let suites = settle(opened, &inquiry, &mut notes);
         if suites.is_empty() {
             return Err(nothing_opened(notes.gaps));
         }
@@ -176,7 +184,7 @@ impl Opener<'_> {
             ..
         }: Candidate<'_>,
         notes: &mut Notes,
-    ) -> Result<Option<Suite>, OpenError> {
+    ) -> Result<Option<Unsettled>, OpenError> {
         let own = || {
             self.selectors
                 .iter()
@@ -196,9 +204,7 @@ impl Opener<'_> {
                     .position(|variant| *variant == also)
             }),
         })?;
-        let doubt = doubt_from(&opened.not_understood).or_else(|| self.doubt.clone());
         notes.warnings.extend(opened.warnings);
-        notes.not_understood.extend(opened.not_understood);
         notes.gaps.missing.extend(opened.missing);
         notes.gaps.refused.extend(opened.refused);
         let Some(kind) = opened.suite else {
@@ -211,14 +217,85 @@ impl Opener<'_> {
             .map(Arc::new)
             .chain(self.given.iter().cloned());
         let layers = files.map(|file| Layer::new(&file, &name)).collect();
-        Ok(Some(Suite {
+        let suite = Suite {
             status: Expectations::new(opened.status, layers),
             filter: NameFilter::new(own()),
             kind,
             name,
-            doubt,
+            doubt: self.doubt.clone(),
+            answer: None,
+        };
+        Ok(Some(Unsettled {
+            suite,
+            unknown: opened.unknown,
+            not_understood: opened.not_understood,
         }))
     }
+}
+
+/// A suite as we have read it, about which the tree's own runner may still have to be asked.
+struct Unsettled {
+    suite: Suite,
+    unknown: Option<UnknownCode>,
+    not_understood: Vec<String>,
+}
+
+/// Gives each suite with unknown code the runner's answer, or a doubt. Returns those that are not refused.
+fn settle(opened: Vec<Unsettled>, inquiry: &Inquiry<'_>, notes: &mut Notes) -> Vec<Suite> {
+    let asked = opened.iter().filter(|it| it.unknown.is_some());
+    let asked: Vec<&Suite> = asked.map(|it| &it.suite).collect();
+    let mut answers = inquiry.ask(&asked).into_iter();
+    let mut doubted: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    let mut suites = Vec::new();
+    for Unsettled {
+        mut suite,
+        unknown,
+        mut not_understood,
+    } in opened
+    {
+        if let Some(UnknownCode { path, unreadable }) = unknown
+            && let Some(answer) = answers.next()
+        {
+            let (name, path) = (&suite.name, path.display());
+            match (answer, unreadable) {
+                (Ok(answer), _) => {
+                    suite.answer = Some(answer);
+                    not_understood.clear();
+                }
+                (Err(AnswerError::NotAsked(why)), None) => {
+                    let doubt =
+                        format!("{path} is not known, and was not asked for its tests: {why}");
+                    suite.doubt = doubt_from(std::slice::from_ref(&doubt));
+                    doubted.entry(doubt).or_default().push(name.clone());
+                }
+                (Err(AnswerError::NotAsked(why)), Some(unreadable)) => {
+                    let reason =
+                        format!("{path}: {unreadable}, and it was not asked for its tests: {why}");
+                    notes
+                        .gaps
+                        .refused
+                        .push(format!("the suite {name} is refused: {reason}"));
+                    continue;
+                }
+                (Err(AnswerError::Unusable(reason)), _) => {
+                    notes
+                        .gaps
+                        .refused
+                        .push(format!("the suite {name} is refused: {reason}"));
+                    continue;
+                }
+            }
+        }
+        suite.doubt = doubt_from(&not_understood).or(suite.doubt);
+        notes.not_understood.extend(not_understood);
+        suites.push(suite);
+    }
+    for (doubt, names) in doubted {
+        notes
+            .not_understood
+            .push(format!("{doubt}\n    suites in doubt: {}", names.join(" ")));
+    }
+    suites
 }
 
 /// Returns the error for a run none of whose suites could be opened.

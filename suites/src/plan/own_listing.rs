@@ -2,28 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use serde::Deserialize;
-
 use super::kinds::SUITE_FILE;
 use super::tree::Tree;
 use crate::files::python::ScriptOutput;
-use crate::kind::RunnerQuery;
+use crate::kind::{OwnTest, RunnerQuery};
 use crate::kit::error::OwnRunnerError;
-
-/// A test as the tree's own runner would run it.
-#[derive(Clone, Debug, Deserialize)]
-pub struct OwnTest {
-    /// The test's full name, such as `mjsunit/array-sort`.
-    pub name: String,
-    /// The variant; `default` for Node.
-    pub variant: String,
-    /// The command, with the absolute path of the program.
-    pub argv: Vec<String>,
-    /// The variables that differ from the inherited ones; `None` for one that is removed.
-    pub env: BTreeMap<String, Option<String>>,
-    /// Everything else, by words for users: `time limit` in seconds, `expected outcomes` in alphabetical order, and more.
-    pub facts: BTreeMap<String, serde_json::Value>,
-}
 
 /// The answer of the tree's own runner.
 #[derive(Debug)]

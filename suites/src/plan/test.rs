@@ -54,7 +54,7 @@ impl<'a> Test<'a> {
 
     /// Returns where the test's source is.
     pub fn source(self) -> Source {
-        self.suite.kind.source(self.to_ref())
+        self.suite.source(self.to_ref())
     }
 
     /// Returns the data that the test's instances share. Reads the source unless it was read recently.
@@ -170,23 +170,53 @@ impl<'a> Test<'a> {
 
     /// Returns one of the test's instances.
     pub fn instance(self, key: InstanceKey) -> Instance<'a> {
-        let outcomes = match key.variant {
-            Some(variant) => {
-                self.suite
-                    .status
-                    .outcomes_of(self.subject(), self.outcomes, variant, key.strict)
+        let answered = self.suite.answered(self.name, self.key).unwrap_or_default();
+        let own = answered.iter().find(|it| it.key == key).map(|it| &it.own);
+        let status = &self.suite.status;
+        let outcomes = match (key.variant, own) {
+            (Some(variant), Some(own)) => {
+                // The runner does not know the history.
+                let remembered = self.outcomes.difference(self.outcomes.without_history());
+                let part = Some((variant, key.strict));
+                status.layered(self.subject(), own.outcomes() | remembered, part)
             }
-            None => self.outcomes,
+            (Some(variant), None) => {
+                status.outcomes_of(self.subject(), self.outcomes, variant, key.strict)
+            }
+            (None, _) => self.outcomes,
         };
         Instance {
             test: self,
             key,
             outcomes,
+            own,
         }
     }
 
     /// Returns the instances that `--exclude` and `--filter` leave, skipped ones included, in the order they start.
     pub fn instances(self, past: Past) -> Vec<Instance<'a>> {
+        let mut instances = self.read_instances();
+        if let Some(answered) = self.suite.answered(self.name, self.key) {
+            // The runner does not name what its status file skips. These stay, to be counted or to be run after all.
+            let status = self.suite.status.own();
+            let is_all_skipped =
+                answered.is_empty() && status.outcomes(self.name).has(Outcomes::SKIP);
+            let is_skipped = |variant| {
+                status
+                    .outcomes_of_variant(self.name, variant)
+                    .has(Outcomes::SKIP)
+            };
+            instances.retain(|it| {
+                it.own.is_none() && (is_all_skipped || it.key.variant.is_some_and(is_skipped))
+            });
+            instances.extend(answered.iter().map(|it| self.instance(it.key)));
+        }
+        instances.retain(|instance| instance.passes_filters(past));
+        instances
+    }
+
+    /// Returns the instances by our own reading of the tree.
+    fn read_instances(self) -> Vec<Instance<'a>> {
         let Some(strictness) = self.running_strictness() else {
             return Vec::new();
         };
@@ -209,7 +239,6 @@ impl<'a> Test<'a> {
         if self.tree.run.build.is_predictable {
             instances.retain(|instance| instance.suits_predictable_build());
         }
-        instances.retain(|instance| instance.passes_filters(past));
         instances
     }
 

@@ -3,6 +3,7 @@
 use super::narrow::Narrowing;
 use super::tree::Suite;
 use crate::expectations::Outcomes;
+use crate::files::select::NameFilter;
 use crate::kind::{TestKey, TestRef};
 use crate::kit::error::ReadError;
 use crate::kit::map_in_parallel;
@@ -118,18 +119,23 @@ impl TestFiles {
         let exclusions = narrowing.excluded(&suite.name);
         let narrows = !narrowing.is_empty();
         let mut visit = |name: &str, key: TestKey| {
-            if !suite
-                .filter
-                .takes(name, |selector| matched[selector] = true)
-            {
+            let takes = |filter: &NameFilter, marks: &mut [bool]| {
+                let mark = |selector: usize| marks[selector] = true;
+                if key == TestKey::FOREIGN {
+                    filter.takes_part(name, mark)
+                } else {
+                    filter.takes(name, mark)
+                }
+            };
+            if !takes(&suite.filter, matched) {
                 return;
             }
             *selected += 1;
-            if narrows && exclusions.takes(name, |exclusion| excluding[exclusion] = true) {
+            if narrows && takes(&exclusions, excluding) {
                 *excluded += 1;
                 return;
             }
-            let outcomes = suite.status.outcomes(suite.subject(name, key));
+            let outcomes = suite.outcomes(name, key);
             if narrows
                 && !narrowing.may_match(
                     suite,
@@ -157,7 +163,7 @@ impl TestFiles {
                 outcomes,
             });
         };
-        let walked = suite.kind.tests(
+        let walked = suite.walk(
             &|prefix| suite.filter.may_take_below(prefix),
             &mut visit,
             warnings,

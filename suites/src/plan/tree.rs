@@ -4,6 +4,8 @@ use std::collections::{BTreeSet, HashSet};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
+use super::answer::{Answer, Answered};
+use crate::kind::TestRef;
 use flotilla_messages::{CaseId, Cases, Entry, TestCase, TestName, Unrunnable};
 
 use super::instance::{Instance, InstanceKey, Listed, SkipReason};
@@ -307,6 +309,8 @@ pub struct Suite {
     pub kind: Box<dyn SuiteKind>,
     /// Why the results of all its tests are doubtful: a table of the suite or of the tree was not understood.
     pub doubt: Option<String>,
+    /// What the tree's own runner has said about its tests, if it was asked.
+    pub(super) answer: Option<Answer>,
 }
 
 impl Suite {
@@ -318,10 +322,52 @@ impl Suite {
         }
     }
 
+    /// Returns the instances that the tree's own runner has named for a test; `None` if it was not asked.
+    pub(super) fn answered(&self, name: &str, key: TestKey) -> Option<&[Answered]> {
+        Some(
+            self.answer
+                .as_ref()?
+                .of(name, self.kind.detail(key).is_some()),
+        )
+    }
+
+    /// Returns the outcomes that hold for a test in every variant and mode.
+    pub fn outcomes(&self, name: &str, key: TestKey) -> Outcomes {
+        let mut own = self.status.own().outcomes(name);
+        if self.answered(name, key).is_some_and(|it| !it.is_empty()) {
+            own.remove(Outcomes::SKIP);
+        }
+        self.status.outcomes_over(self.subject(name, key), own)
+    }
+
+    /// Returns a test's source.
+    pub fn source(&self, test: TestRef<'_>) -> Source {
+        let answered = self.answered(test.name, test.key).unwrap_or_default();
+        match answered.first().and_then(|it| it.own.file.clone()) {
+            Some(file) => Source::File(file),
+            None if test.key == TestKey::FOREIGN => Source::Text(String::new()),
+            None => self.kind.source(test),
+        }
+    }
+
+    /// As [`SuiteKind::tests`], followed by the tests that only the tree's own runner has found.
+    pub fn walk(
+        &self,
+        enter: &dyn Fn(&str) -> bool,
+        visit: &mut dyn FnMut(&str, TestKey),
+        warnings: &mut Vec<String>,
+    ) -> Result<(), ReadError> {
+        self.kind.tests(enter, visit, warnings)?;
+        for name in self.answer.iter().flat_map(Answer::foreign) {
+            visit(name, TestKey::FOREIGN);
+        }
+        Ok(())
+    }
+
     /// Calls `visit` for the suite's tests, selected or not, in the directories that `enter` accepts and that can be read.
     pub fn visit(&self, enter: &dyn Fn(&str) -> bool, visit: &mut dyn FnMut(&str, TestKey)) {
         // If the directory has selected tests, the user gets this error when they are looked for.
-        if let Err(error) = self.kind.tests(enter, visit, &mut Vec::new()) {
+        if let Err(error) = self.walk(enter, visit, &mut Vec::new()) {
             log::debug!("not all tests of {} are known: {error}", self.name);
         }
     }

@@ -19,4 +19,5 @@ mod tables;
 mod tree;
 
 pub use build::host_arch;
+pub use sanitizers::adapted_sanitizer_options;
 pub use tree::{V8Tree, assumed_build, foreign_build, is_suite};

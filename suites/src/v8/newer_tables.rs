@@ -28,6 +28,7 @@ const SCRIPT: PythonScript = PythonScript {
     purpose: "reads the tables of tools/testrunner",
     source: include_str!("newer_tables.py"),
     max_output: 16 << 20,
+    patience: 1,
 };
 
 /// The files with tables.

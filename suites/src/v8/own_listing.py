@@ -47,12 +47,21 @@ def word(value):
   return os.path.normpath(text) if os.path.isabs(text) and os.path.exists(text) else text
 
 
-def judge_facts(test):
-  # A suite and a runner of different versions may not fit. Everything else about a test can still be compared.
-  try:
-    judge = test.output_proc
-  except TypeError:
-    return {}
+def judge_name(judge):
+  """Returns the module with the code that judges, such as `message`. In the module `base`, it is the class."""
+  method = getattr(judge, '_is_failure_output', None)
+  if not method:
+    return type(judge).__module__.replace('testrunner.outproc.', '')
+  module = method.__module__.replace('testrunner.outproc.', '')
+  return method.__qualname__.split('.')[0] if module == 'base' else module
+
+
+def source_of(test):
+  path = hasattr(test, '_get_source_path') and test._get_source_path()
+  return os.path.abspath(path) if path and os.path.isfile(path) else None
+
+
+def judge_facts(judge):
   facts = {words: getattr(judge, name) for name, words in JUDGE.items() if hasattr(judge, name)}
   files = [getattr(judge, name) for name in EXPECTED_FILES if hasattr(judge, name)]
   facts['expected file'] = word(files[0]) if files else None
@@ -65,11 +74,21 @@ def describe(test, context):
   command = test.get_command(*context)
   facts['time limit'] = float(command.timeout)
   facts['expected outcomes'] = sorted(test.expected_outcomes)
-  facts.update(judge_facts(test))
+  # A suite and a runner of different versions may not fit. Everything else about a test can still be compared.
+  try:
+    judge = test.output_proc
+    facts.update(judge_facts(judge))
+  except TypeError:
+    judge = None
+  variation = getattr(test, 'procid', '').rpartition('VariantProc')[2]
   env = dict(os.environ, **command.env)
   return {
       'name': '%s/%s' % (test.suite.name, test.name),
       'variant': test.variant,
+      'strict': '-strict-' in variation,
+      'reverse': '-fail-phase-reverse' in variation,
+      'file': source_of(test),
+      'judge': judge and judge_name(judge),
       'argv': [str(it) for it in command.cmd_prefix] + [os.path.abspath(command.shell)] + [word(it) for it in command.args],
       'env': {name: env.get(name) for name in set(env) | set(INHERITED) if env.get(name) != INHERITED.get(name)},
       'facts': facts,
@@ -121,6 +140,9 @@ class Runner(standard_runner.StandardTestRunner):
     return []
 
 
+# If this class were not replaced, the tests would run.
+if not hasattr(standard_runner, 'ExecutionProc'):
+  sys.exit('standard_runner.py has no ExecutionProc')
 standard_runner.ExecutionProc = Listing
 standard_runner.ProgressProc = NoProgress
 code = Runner().execute(sys.argv[2:])

@@ -1,6 +1,9 @@
 //! Asks V8's own runner which tests it would run with the options of a run.
 
+use crate::files::known::KnownCode;
+use std::collections::BTreeSet;
 use std::ffi::OsString;
+use std::path::{Path, PathBuf};
 
 use super::V8Tree;
 use crate::files::python::{PythonScript, option};
@@ -12,12 +15,35 @@ const SCRIPT: PythonScript = PythonScript {
     purpose: "asks tools/run-tests.py what it would run",
     source: include_str!("own_listing.py"),
     max_output: PythonScript::MAX_LISTING,
+    patience: 1,
 };
+const RUNNER: &str = "tools/run-tests.py";
+/// The modules of `tools/testrunner` that decide on the tests of all suites. `local/variants.py` is read as tables.
+const DECIDING: [&str; 7] = [
+    "base_runner",
+    "standard_runner",
+    "build_config",
+    "local/statusfile",
+    "local/testsuite",
+    "objects/testcase",
+    "testproc/variant",
+];
+/// The most selectors that are passed on to the runner: the length of a command is limited.
+const MAX_NAMED: usize = 100;
 
 /// Returns the question about the tests that these selectors select.
 pub fn query(tree: &V8Tree, selectors: &[Selector]) -> RunnerQuery {
     let run = &tree.run;
     let mut args = options(run);
+    args.extend([
+        option("--command-prefix", &run.options.command_prefix),
+        option("--slow-tests", run.options.slow_tests.as_str()),
+        option("--pass-fail-tests", run.options.pass_fail_tests.as_str()),
+    ]);
+    if let Some(shard) = run.options.shard {
+        args.push(option("--shard-run", shard.run.to_string()));
+        args.push(option("--shard-count", shard.count.to_string()));
+    }
     // The runner resolves groups itself, so that a wrong table of them shows.
     let typed = &run.options.tests;
     let groups: Vec<&String> = run
@@ -41,7 +67,7 @@ pub fn query(tree: &V8Tree, selectors: &[Selector]) -> RunnerQuery {
         args.push(text.into());
     }
     RunnerQuery {
-        runner: "tools/run-tests.py",
+        runner: RUNNER,
         script: SCRIPT,
         args,
         is_built: tree.build.config.is_some(),
@@ -49,7 +75,57 @@ pub fn query(tree: &V8Tree, selectors: &[Selector]) -> RunnerQuery {
     }
 }
 
-/// Returns the options of V8's runner that mean the same as those of a run.
+/// Returns the question about the suites of these selectors.
+pub fn question(tree: &V8Tree, selectors: &[&Selector]) -> RunnerQuery {
+    let run = &tree.run;
+    let mut selections = BTreeSet::new();
+    for selector in selectors {
+        let exact = if selectors.len() <= MAX_NAMED {
+            selection(selector)
+        } else {
+            None
+        };
+        selections.insert(exact.unwrap_or_else(|| format!("{}/*", selector.suite)));
+    }
+    let mut args = vec![OsString::new()];
+    args.extend(options(run));
+    args.extend(selections.into_iter().map(OsString::from));
+    // The usual limits are enough for the default suites in four variants.
+    let variants = run.variants.select(run.options.variants.as_deref());
+    let mut patience = variants.map_or(1, |it| it.len().div_ceil(4));
+    if selectors.iter().any(|it| it.suite == "test262") {
+        patience *= 10;
+    }
+    RunnerQuery {
+        script: PythonScript {
+            max_output: PythonScript::MAX_ANSWER.saturating_mul(patience),
+            patience: patience.try_into().unwrap_or(u32::MAX),
+            ..SCRIPT
+        },
+        args,
+        ..query(tree, &[])
+    }
+}
+
+/// Returns the Python that decides on the tests of a suite and is not known in full, if there is any that can be asked.
+pub fn unknown_code(tree: &V8Tree, suite: &str, config: &Path) -> Option<PathBuf> {
+    let root = tree.run.root();
+    let has_runner = root.join("tools/testrunner/standard_runner.py").is_file();
+    if !has_runner || !config.is_file() || tree.detected.needs_python2() {
+        return None;
+    }
+    let known = KnownCode {
+        table: include_str!("known_code.txt"),
+        version: tree.detected.version.map(|it| (it.major, it.minor)),
+    };
+    if !known.has(suite, root, &[config]) {
+        return Some(tree.run.relative(config).into());
+    }
+    let files = DECIDING.map(|name| format!("tools/testrunner/{name}.py"));
+    (!known.has("testrunner", root, &files)).then(|| "tools/testrunner".into())
+}
+
+/// Returns the options of V8's runner that give tests the commands and the expectations which they have in a run.
 fn options(run: &RunFacts) -> Vec<OsString> {
     let options = &run.options;
     let mut args = vec![
@@ -59,9 +135,6 @@ fn options(run: &RunFacts) -> Vec<OsString> {
             run.build.dir.as_ref().unwrap_or(&options.outdir),
         ),
         option("--random-seed", options.random_seed.to_string()),
-        option("--command-prefix", &options.command_prefix),
-        option("--slow-tests", options.slow_tests.as_str()),
-        option("--pass-fail-tests", options.pass_fail_tests.as_str()),
     ];
     args.extend(
         options
@@ -86,10 +159,6 @@ fn options(run: &RunFacts) -> Vec<OsString> {
             .iter()
             .map(|dir| option("--sancov-dir", dir)),
     );
-    if let Some(shard) = options.shard {
-        args.push(option("--shard-run", shard.run.to_string()));
-        args.push(option("--shard-count", shard.count.to_string()));
-    }
     let switches = [
         (options.run_skipped, "--run-skipped"),
         (options.no_harness, "--no-harness"),
@@ -125,6 +194,6 @@ fn selection(selector: &Selector) -> Option<String> {
         Pattern::Glob(_) if selector.text.starts_with(&format!("{suite}/")) => {
             Some(selector.text.clone())
         }
-        Pattern::Glob(_) | Pattern::Whole(_) => None,
+        Pattern::Glob(_) | Pattern::Whole(_) | Pattern::Components(_) => None,
     }
 }

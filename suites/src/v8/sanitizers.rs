@@ -93,8 +93,7 @@ pub fn environment(
     let mut environment = BTreeMap::new();
     for (name, mut words) in variables {
         words.extend(options.sanitizer_options.get(name).cloned());
-        let separator = if name == "TSAN_OPTIONS" { " " } else { ":" };
-        environment.insert(name.into(), words.join(separator));
+        environment.insert(name.into(), words.join(separator(name)));
     }
     if build.is("sandbox_hardware_support") {
         for &(name, value) in dialect.hardware_sandbox_env {
@@ -102,6 +101,24 @@ pub fn environment(
         }
     }
     environment
+}
+
+/// Returns what becomes of the value that V8's own runner gives to the variable of a sanitizer: it names only files that
+/// exist, by relative paths, and ends with the caller's options.
+pub fn adapted_sanitizer_options(variable: &str, theirs: &str, options: &Options) -> String {
+    let root = &options.root;
+    let relative = theirs.replace(&format!("={}/", root.display()), "=");
+    let mut words: Vec<&str> = relative.split(separator(variable)).collect();
+    words.retain(|word| match word.split_once('=') {
+        Some(("external_symbolizer_path" | "suppressions", file)) => root.join(file).is_file(),
+        _ => !word.is_empty(),
+    });
+    words.extend(options.sanitizer_options.get(variable).map(String::as_str));
+    words.join(separator(variable))
+}
+
+fn separator(variable: &str) -> &'static str {
+    if variable == "TSAN_OPTIONS" { " " } else { ":" }
 }
 
 /// Returns the option that names the tree's symbolizer, if the tree has one.

@@ -205,6 +205,13 @@ impl TreeKind for Arc<V8Tree> {
         }
         Ok(own_listing::query(self, selectors))
     }
+
+    fn question(&self, selectors: &[&Selector]) -> Result<RunnerQuery, &'static str> {
+        if self.build.config.is_none() {
+            return Err("that takes a build");
+        }
+        Ok(own_listing::question(self, selectors))
+    }
 }
 
 /// Returns the build of an engine that runs a checkout of test262.

@@ -1,6 +1,7 @@
 //! A checkout of today's V8 as people have it: builds where gm.py puts them, not all of them built, paths as the shell
 //! completes them, and files newer than the known versions.
 
+mod asked;
 mod newest;
 mod options;
 mod rules;

@@ -269,8 +269,7 @@ fn suites_pass_what_their_configuration_names() {
         "test/unittests/testcfg.py",
         "base64.b64encode(str(self.random_seed).encode())",
     );
-    assert_eq!(
-        listed(&tree, &["--random-seed=42", "unittests"])["env"]["FUZZTEST_PRNG_SEED"],
-        "NDI="
-    );
+    let args = ["--list-format=json", "--random-seed=42", "unittests"];
+    let without_python = run_with(&tree, "PATH", &path_tree(&tree, "exit 127"), &args);
+    assert_eq!(first(&without_python)["env"]["FUZZTEST_PRNG_SEED"], "NDI=");
 }

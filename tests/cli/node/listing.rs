@@ -284,16 +284,13 @@ fn verify_compares_with_test_py() {
     says(
         &verify(&["--type=unheard-of"]),
         5,
-        &["cannot ask tools/test.py", "There is no such type."],
+        &["tools/test.py cannot list it", "There is no such type."],
     );
 
-    tree.file(
-        "test/parallel/parallel.status",
-        "prefix parallel\ntest-a: FAIL\n",
-    );
+    tree.file("known.txt", "parallel/test-a FAIL\n");
     let differs = [
         "2 tests: FAIL is expected instead of PASS",
         "2 of 3 tests: different from tools/test.py",
     ];
-    says(&verify(&[]), 1, &differs);
+    says(&verify(&["--expectations=known.txt"]), 1, &differs);
 }

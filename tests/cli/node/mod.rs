@@ -2,6 +2,7 @@
 
 #![cfg(target_os = "linux")]
 
+mod asked;
 mod bad_input;
 mod expectations;
 mod listing;

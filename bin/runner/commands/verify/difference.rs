@@ -7,7 +7,7 @@ use std::path::Path;
 
 use flotilla_messages::{Judge, Streams, TestCase};
 use flotilla_report::format::command_line;
-use flotilla_suites::{Options, OwnTest, Shell};
+use flotilla_suites::{Options, OwnTest, Shell, adapted_sanitizer_options};
 use serde_json::{Value, json};
 
 use flotilla_run::request::{Request, SANITIZER_OPTIONS};
@@ -285,7 +285,6 @@ pub fn intention(
     difference: &TestDifference,
     name: &str,
     rule: &str,
-    conditions: &Conditions<'_>,
     options: &Options,
 ) -> Option<&'static str> {
     const ROOT_STATUS: &str = "the rules of root.status apply to the suite message too";
@@ -309,8 +308,8 @@ pub fn intention(
                 Some("only intl tests lose LC_ALL")
             }
             variable if SANITIZER_OPTIONS.contains(&variable) => {
-                let is_adapted =
-                    words(ours.as_deref()?) == adapted(variable, theirs.as_deref()?, conditions);
+                let adapted = adapted_sanitizer_options(variable, theirs.as_deref()?, options);
+                let is_adapted = words(ours.as_deref()?) == words(&adapted);
                 is_adapted.then_some(
                     "sanitizers get your options too, and only files that exist, by relative paths",
                 )
@@ -353,24 +352,6 @@ fn intention_in_command(
     let is_only_one = ours.len() == theirs.len() && different.next().is_none();
     (is_chosen && is_only_one && !program.starts_with('-'))
         .then_some("--shell and --shell-dir choose the program")
-}
-
-/// Returns the options that `runner` would give a sanitizer to which V8's runner gives these.
-fn adapted(variable: &str, theirs: &str, conditions: &Conditions<'_>) -> Vec<String> {
-    let root = conditions.root;
-    let mut adapted = words(&theirs.replace(&format!("={}/", root.display()), "="));
-    adapted.retain(|word| match word.split_once('=') {
-        Some(("external_symbolizer_path" | "suppressions", file)) => root.join(file).is_file(),
-        _ => true,
-    });
-    adapted.extend(
-        conditions
-            .inherited
-            .get(variable)
-            .into_iter()
-            .flat_map(|own| words(own)),
-    );
-    adapted
 }
 
 fn words(options: &str) -> Vec<String> {

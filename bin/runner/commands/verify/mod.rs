@@ -188,9 +188,7 @@ impl Comparison<'_> {
         }
         let mut differs = false;
         for difference in differences {
-            if let Some(intention) =
-                intention(&difference, name, rule, &self.conditions, self.options)
-            {
+            if let Some(intention) = intention(&difference, name, rule, self.options) {
                 *findings.intended.entry(intention).or_default() += 1;
                 continue;
             }

@@ -268,13 +268,18 @@ impl CommandFlags {
 impl V8Test {
     /// Returns the judge of an instance, and the file that the judge compares the output with.
     pub fn judging(&self, name: &str, reverse: bool) -> (Judge, Option<Arg>) {
+        self.judging_by(self.suite.rules.judging, name, reverse)
+    }
+
+    /// As [`Self::judging`], by other rules than those of the suite.
+    pub fn judging_by(&self, judging: Judging, name: &str, reverse: bool) -> (Judge, Option<Arg>) {
         let Self {
             suite, prepared, ..
         } = self;
         let dialect = suite.tree.dialect();
         let file_name = || suite.file_name(name, FileKey::unpack(self.key.0));
         let beside = |suffix: &str| Some(suite.dir.arg(&format!("{name}{suffix}")));
-        match suite.rules.judging {
+        match judging {
             // V8's runner looks only at the exit code, and so passes tests that did not run to their end.
             Judging::ExitCode
                 if matches!(suite.rules.listing, Listing::Binary(Format::GoogleTest)) =>

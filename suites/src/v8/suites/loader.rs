@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::v8::own_listing::unknown_code;
 use flotilla_messages::Program;
 
 use super::V8Suite;
@@ -14,7 +15,8 @@ use crate::expectations::StatusFile;
 use crate::files::read_text;
 use crate::files::select::Pattern;
 use crate::kind::{
-    Candidate, DEFAULT, Loader, Missing, Opened, Opening, RunFacts, Typed, VariantChoice,
+    Candidate, DEFAULT, Loader, Missing, Opened, Opening, RunFacts, Typed, UnknownCode,
+    VariantChoice,
 };
 use crate::kit::error::OpenError;
 use crate::kit::options::{Framework, Shell};
@@ -137,10 +139,17 @@ impl SuiteOpener<'_> {
         } else {
             Vec::new()
         };
+        let mut suite = self.suite(program, config, listed);
+        let path = unknown_code(tree, name, &suite.config_file());
+        let unreadable = match read_tables(&mut suite) {
+            Err(error) if path.is_none() => return Err(error),
+            read => read.err().map(|error| error.to_string()),
+        };
         Ok(Opened {
-            suite: Some(Box::new(Arc::new(self.suite(program, config, listed)?))),
+            suite: Some(Box::new(Arc::new(suite))),
             status,
             missing,
+            unknown: path.map(|path| UnknownCode { path, unreadable }),
             // In known versions, the built-in tables cover whatever could not be read.
             not_understood: if reading.variables.allows_unknown() {
                 problems
@@ -151,12 +160,7 @@ impl SuiteOpener<'_> {
         })
     }
 
-    fn suite(
-        &self,
-        program: Program,
-        config: SuiteConfig,
-        listed: Vec<ListedTest>,
-    ) -> Result<V8Suite, OpenError> {
+    fn suite(&self, program: Program, config: SuiteConfig, listed: Vec<ListedTest>) -> V8Suite {
         let Self {
             run,
             tree,
@@ -176,14 +180,13 @@ impl SuiteOpener<'_> {
             .map(|test_dir| dir.path().join(test_dir))
             .collect();
         test_dirs.sort();
-        let is_test262 = rules.judging == Judging::Test262;
         let args = |files: &[&str]| {
             files
                 .iter()
                 .map(|file| dir.arg_normalized(root, file))
                 .collect()
         };
-        Ok(V8Suite {
+        V8Suite {
             run: Arc::clone(run),
             tree: Arc::clone(tree),
             rules,
@@ -207,28 +210,15 @@ impl SuiteOpener<'_> {
             },
             after: args(rules.after),
             program,
-            flag_tables: if rules.proposals {
-                FlagTables::read(&root.at(dir.path()))?
-            } else {
-                FlagTables::default()
-            },
+            flag_tables: FlagTables::default(),
             source_flags: match config.default_flags {
                 Some(own) if rules.proposals => own,
                 _ => owned(rules.source_flags),
             },
-            feature_flags: if is_test262 {
-                feature_flags(&root.at(dir.path()), tree.dialect())?
-            } else {
-                Vec::new()
-            },
-            skipped_features: if is_test262 {
-                skipped_features(&root.at(dir.path()))?
-            } else {
-                Vec::new()
-            },
-
+            feature_flags: Vec::new(),
+            skipped_features: Vec::new(),
             dir: dir.clone(),
-        })
+        }
     }
 
     /// Returns the suite's program if the suite needs it and the build lacks it. Without a build, returns `None`.
@@ -268,6 +258,19 @@ impl SuiteOpener<'_> {
         });
         missing
     }
+}
+
+/// Gives a suite the tables of flags and features that its `testcfg.py` has.
+fn read_tables(suite: &mut V8Suite) -> Result<(), OpenError> {
+    let dir = suite.run.root().at(suite.dir.path());
+    if suite.rules.proposals {
+        suite.flag_tables = FlagTables::read(&dir)?;
+    }
+    if suite.has_frontmatter() {
+        suite.feature_flags = feature_flags(&dir, suite.tree.dialect())?;
+        suite.skipped_features = skipped_features(&dir)?;
+    }
+    Ok(())
 }
 
 /// Returns the variants that a suite's tests run in. `additional` is the list of variants in the suite's `testcfg.py`.

@@ -2,14 +2,15 @@
 //!
 //! The [`loader`] opens a [`V8Suite`], whose tests are files or are [`listed`] in some other way. A
 //! test's source is read once for all of its instances ([`prepare`](mod@prepare)), and each
-//! [`case`] then puts the parts of its command line into the version's order.
+//! [`case`] then puts the parts of its command line into the version's order. If V8's own
+//! runner was asked, the cases [`follow`] its answer instead.
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use case::V8Test;
-use flotilla_messages::{Arg, Program};
+use flotilla_messages::{Arg, Program, TestCase};
 use listed::ListedTest;
 use prepare::prepare;
 use wasm::FlagTables;
@@ -21,8 +22,8 @@ use super::tree::PYTHON;
 use crate::files::select::NameFilter;
 use crate::files::walk::{FileKey, FoundFile, WalkRules, walk};
 use crate::kind::{
-    Bound, EMPTY, Engine, Needs, PreparedTest, RunFacts, Source, SuiteKind, TestError, TestKey,
-    TestRef, VariantChoice,
+    Bound, CaseContext, EMPTY, Engine, Needs, OwnTest, PreparedTest, RunFacts, Source, SuiteKind,
+    TestError, TestKey, TestRef, VariantChoice,
 };
 use crate::kit::cause::Cause;
 use crate::kit::error::ReadError;
@@ -31,6 +32,7 @@ use crate::kit::place::Place;
 
 mod case;
 mod directives;
+mod follow;
 mod listed;
 mod loader;
 mod prepare;
@@ -317,6 +319,14 @@ impl SuiteKind for Arc<V8Suite> {
             key: test.key,
             prepared,
         }))
+    }
+
+    fn can_follow(&self, own: &OwnTest) -> bool {
+        follow::judging(self, own).is_some()
+    }
+
+    fn follow(&self, own: &OwnTest, context: CaseContext<'_>) -> Result<TestCase, TestError> {
+        follow::case(self, own, context)
     }
 
     /// Returns the suite's directories and the files that it puts before and after each test. `mjsunit` is always

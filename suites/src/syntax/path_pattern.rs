@@ -5,6 +5,8 @@ use flotilla_judge::{PythonPattern, PythonPatternError};
 /// A pattern for one component of a test's path: a regular expression of Python in which `*` stands for `.*`.
 #[derive(Debug)]
 pub struct ComponentPattern {
+    /// The pattern as written.
+    text: String,
     /// The text that every match begins with.
     start: String,
     /// `None` if the pattern is that text alone, as most are.
@@ -18,6 +20,7 @@ impl ComponentPattern {
         let Some(special) = text.find(|c: char| !(c.is_alphanumeric() || c == '-' || c == '_'))
         else {
             return Ok(Self {
+                text: text.into(),
                 start: text.into(),
                 regex: None,
                 is_any: false,
@@ -27,6 +30,7 @@ impl ComponentPattern {
         // After other characters, what came before may be optional.
         let is_fixed = text[special..].starts_with(['*', '.']) && !text.contains('|');
         Ok(Self {
+            text: text.into(),
             start: if is_fixed {
                 text[..special].into()
             } else {
@@ -48,8 +52,16 @@ impl ComponentPattern {
     }
 }
 
+impl PartialEq for ComponentPattern {
+    fn eq(&self, other: &Self) -> bool {
+        self.text == other.text
+    }
+}
+
+impl Eq for ComponentPattern {}
+
 /// Patterns for the first components of a path: the suite, then directories and the name.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub struct PathPattern(Vec<ComponentPattern>);
 
 impl PathPattern {
@@ -85,6 +97,11 @@ impl PathPattern {
     /// Whether it matches every name.
     pub fn takes_whole_suites(&self) -> bool {
         self.0.len() < 2 || self.0.len() == 2 && self.0[1].is_any
+    }
+
+    /// Returns the pattern for the first component of a name, as written.
+    pub fn first_of_name(&self) -> &str {
+        self.0.get(1).map_or("*", |pattern| &pattern.text)
     }
 
     /// Returns a text that every matching name begins with.

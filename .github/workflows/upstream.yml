@@ -1,0 +1,26 @@
+# Checks each week that `runner` still follows Node, V8 and test262. This workflow has not run yet: only actionlint has
+# checked it.
+name: Upstream
+
+on:
+  schedule:
+    - cron: "17 4 * * 1"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  upstream:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [newest-node, newest-v8, newest-test262]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v7
+      - run: .ci/full ${{ matrix.part }}
+      # A part that was skipped fails too, so that a week without a check is noticed.
+      - if: always()
+        run: cat target/ci-full/*.log

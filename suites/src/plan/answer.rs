@@ -1,0 +1,216 @@
+//! Asks the tree's own runner about the suites whose Python is not known in full.
+//!
+//! Its [`Answer`] then decides which instances a test has, and what their commands and expectations are. Our own reading
+//! of such a suite still tells which tests a status file skips, and which files other machines need.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use flotilla_messages::untrusted::{SHORT, untrusted_text};
+
+use super::instance::InstanceKey;
+use super::tree::Suite;
+use crate::files::python;
+use crate::files::select::Selector;
+use crate::kind::{OwnTest, RunFacts, RunnerQuery, TestKey, TreeKind};
+use crate::kit::error::ListError;
+use crate::kit::map_in_parallel;
+
+/// The most suites that are asked about at once, each by a process of its own.
+const MAX_AT_ONCE: usize = 32;
+
+/// The selected tests of one suite, as the tree's own runner would run them.
+#[derive(Debug, Default)]
+pub struct Answer {
+    /// The instances of each test, by its name and by whether it is the second of two twins.
+    tests: BTreeMap<String, [Vec<Answered>; 2]>,
+    /// The names of the tests that our own reading has not found.
+    foreign: Vec<String>,
+}
+
+/// One instance of a test.
+#[derive(Debug)]
+pub struct Answered {
+    pub key: InstanceKey,
+    pub own: OwnTest,
+}
+
+/// Why a suite has no answer.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum AnswerError {
+    /// The runner was not started, so nothing speaks against our own reading.
+    #[error("{0}")]
+    NotAsked(String),
+    /// The runner has failed, or its answer is of no use.
+    #[error("{0}")]
+    Unusable(String),
+}
+
+impl Answer {
+    /// Returns the instances of a test; none if the runner would not run it.
+    pub fn of(&self, name: &str, is_twin: bool) -> &[Answered] {
+        self.tests
+            .get(name)
+            .map_or(&[], |twins| &twins[usize::from(is_twin)])
+    }
+
+    /// Returns the names of the tests whose key is [`TestKey::FOREIGN`].
+    pub fn foreign(&self) -> &[String] {
+        &self.foreign
+    }
+
+    /// Takes the selected tests of a suite from what the runner has listed. `variants` are those of the run.
+    fn new(suite: &Suite, listed: Vec<OwnTest>, variants: &[&str]) -> Result<Self, String> {
+        let mut ours: BTreeMap<String, Vec<TestKey>> = BTreeMap::new();
+        let enter = |dir: &str| suite.filter.may_take_below(dir);
+        suite.visit(&enter, &mut |name, key| {
+            ours.entry(name.to_owned()).or_default().push(key);
+        });
+        let mut answer = Self::default();
+        for own in listed {
+            let (_, name) = own.name.split_once('/').unwrap_or_default();
+            if !suite.filter.takes_part(name, drop) {
+                continue;
+            }
+            let shown = || untrusted_text(&own.name, SHORT);
+            let Some(variant) = variants.iter().position(|it| *it == own.variant) else {
+                return Err(format!(
+                    "runs {} in a variant that is not selected",
+                    shown()
+                ));
+            };
+            if !suite.kind.can_follow(&own) {
+                return Err(format!(
+                    "starts or judges {} by code that is not known",
+                    shown()
+                ));
+            }
+            let keys = ours.get(name).map_or(&[][..], Vec::as_slice);
+            let is_twin = keys.iter().any(|key| is_twin_with(suite, *key, &own));
+            let twins = answer.tests.entry(name.to_owned()).or_default();
+            let instances = &mut twins[usize::from(is_twin)];
+            let key = InstanceKey::new(variant, own.strict, own.reverse);
+            match instances.iter().find(|it| it.key == key) {
+                None => instances.push(Answered { key, own }),
+                Some(first)
+                    if first.own.argv == own.argv && is_known_to_repeat(suite, keys, &own) => {}
+                Some(_) => return Err(format!("lists {} twice", shown())),
+            }
+        }
+        let names = answer.tests.keys();
+        answer.foreign = names
+            .filter(|name| !ours.contains_key(*name))
+            .cloned()
+            .collect();
+        Ok(answer)
+    }
+}
+
+/// Whether the test with this key is the second of two twins, and has the file of the runner's test.
+fn is_twin_with(suite: &Suite, key: TestKey, own: &OwnTest) -> bool {
+    let files = own.file.as_deref().zip(suite.kind.file(key));
+    suite.kind.detail(key).is_some()
+        && files.is_some_and(|(its, ours)| its.ends_with(Path::new(ours)))
+}
+
+/// Whether V8's runner has always listed this test twice: test262 has two phases and two directories, other tests have
+/// a `.js` and a `.mjs` file, and a template may repeat a name. `keys` are those of our own reading.
+fn is_known_to_repeat(suite: &Suite, keys: &[TestKey], own: &OwnTest) -> bool {
+    let has = |extension| {
+        own.file
+            .as_ref()
+            .is_some_and(|it| it.with_extension(extension).is_file())
+    };
+    let has_twins = keys.iter().any(|key| suite.kind.has_twin(*key));
+    suite.name == "test262" || !has_twins && (keys.len() > 1 || has("js") && has("mjs"))
+}
+
+/// What it takes to ask the runner.
+pub struct Inquiry<'a> {
+    pub run: &'a RunFacts,
+    pub tree: &'a dyn TreeKind,
+    pub selectors: &'a [Selector],
+    /// The names of the run's variants.
+    pub variants: &'a [&'a str],
+}
+
+impl Inquiry<'_> {
+    /// Returns the answer for each of these suites.
+    pub fn ask(&self, suites: &[&Suite]) -> Vec<Result<Answer, AnswerError>> {
+        if suites.is_empty() {
+            return Vec::new();
+        }
+        let for_all = |error: AnswerError| suites.iter().map(|_| Err(error.clone())).collect();
+        let error = match self.list(suites) {
+            Ok((runner, listed)) => return self.divide(runner, listed, suites),
+            Err(error @ AnswerError::NotAsked(_)) => return for_all(error),
+            Err(error) => error,
+        };
+        if let Err(lack) = python::check(&self.run.options.listings) {
+            return for_all(AnswerError::NotAsked(format!(
+                "there is no python3: {lack}"
+            )));
+        }
+        if let [_] = suites {
+            return for_all(error);
+        }
+        // One process for all is faster, but one broken suite must not take the others with it.
+        let alone = map_in_parallel(suites, MAX_AT_ONCE, |_, suite| self.ask(&[suite]));
+        alone.into_iter().flatten().collect()
+    }
+
+    /// Runs the runner. Returns its name, and its tests by their suites.
+    fn list(
+        &self,
+        suites: &[&Suite],
+    ) -> Result<(&'static str, BTreeMap<String, Vec<OwnTest>>), AnswerError> {
+        if self.run.options.untrusted {
+            return Err(AnswerError::NotAsked(
+                "--untrusted-tree does not allow it".into(),
+            ));
+        }
+        let is_asked = |selector: &&Selector| suites.iter().any(|it| it.name == selector.suite);
+        let selectors: Vec<_> = self.selectors.iter().filter(is_asked).collect();
+        let question = self.tree.question(&selectors);
+        let RunnerQuery {
+            runner,
+            script,
+            args,
+            ..
+        } = question.map_err(|reason| AnswerError::NotAsked(reason.into()))?;
+        let failed =
+            |error: ListError| AnswerError::Unusable(format!("{runner} cannot list it: {error}"));
+        let output = script
+            .run(args, &self.run.options.listings)
+            .map_err(failed)?;
+        let mut listed: BTreeMap<String, Vec<OwnTest>> = BTreeMap::new();
+        for own in output.values::<OwnTest>() {
+            let own = own.map_err(failed)?;
+            let (suite, _) = own.name.split_once('/').unwrap_or_default();
+            listed.entry(suite.to_owned()).or_default().push(own);
+        }
+        Ok((runner, listed))
+    }
+
+    fn divide(
+        &self,
+        runner: &str,
+        mut listed: BTreeMap<String, Vec<OwnTest>>,
+        suites: &[&Suite],
+    ) -> Vec<Result<Answer, AnswerError>> {
+        let mut answers = Vec::new();
+        for suite in suites {
+            let own = listed.remove(&suite.name).unwrap_or_default();
+            let answer = Answer::new(suite, own, self.variants);
+            answers.push(answer.map_err(|what| AnswerError::Unusable(format!("{runner} {what}"))));
+        }
+        // Tests that are named after no suite would be lost.
+        if let Some(stray) = listed.values().flatten().next() {
+            let name = untrusted_text(&stray.name, SHORT);
+            let error =
+                AnswerError::Unusable(format!("{runner} also lists {name}, of another suite"));
+            answers.fill_with(|| Err(error.clone()));
+        }
+        answers
+    }
+}

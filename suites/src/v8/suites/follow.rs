@@ -1,0 +1,135 @@
+//! The test cases of a suite whose tests V8's own runner has described.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use crate::v8::sanitizers::adapted_sanitizer_options;
+use flotilla_messages::{Arg, Expectation, Judge, Program, TestCase};
+
+use super::V8Suite;
+use super::case::V8Test;
+use super::prepare::V8TestData;
+use crate::kind::{CaseContext, FileError, OwnTest, TestError, TestKey, portable_arg};
+use crate::kit::owned;
+use crate::v8::dialect::{Judging, Predictable};
+
+/// The fact that says whether the engine must end with an error.
+const MUST_FAIL: &str = "expected exit with an error";
+/// The fact that says whether a failure counts as a pass, and a pass as a failure.
+const INVERTED: &str = "inverted outcome";
+
+/// Returns the rules that stand for the runner's judge of a test; `None` if there are none.
+pub fn judging(suite: &V8Suite, own: &OwnTest) -> Option<Judging> {
+    let usual = suite.rules.judging;
+    let judging = match own.judge.as_deref() {
+        None => usual,
+        Some("BaseOutProc") => Judging::ExitCode,
+        Some("ExpectedOutProc") => Judging::Lines { comments: false },
+        Some("webkit") => Judging::Lines { comments: true },
+        Some("message") => Judging::Template,
+        Some("filecheck") => Judging::FileCheck,
+        Some("fuzzer") => Judging::Fuzzer,
+        Some("mozilla") => Judging::Failed,
+        Some("test262") => Judging::Test262,
+        Some("mkgrokdump") if matches!(usual, Judging::GrokDump | Judging::PlausibleGrokDump) => {
+            usual
+        }
+        Some(_) => return None,
+    };
+    let can_invert = matches!(judging, Judging::Failed | Judging::Test262);
+    (can_invert || !own.has(INVERTED)).then_some(judging)
+}
+
+/// Returns the case of a test that the runner has described.
+///
+/// # Errors
+/// The test has no command, or no known judge.
+pub fn case(
+    suite: &Arc<V8Suite>,
+    own: &OwnTest,
+    context: CaseContext<'_>,
+) -> Result<TestCase, TestError> {
+    let dialect = suite.tree.dialect();
+    let root = suite.run.root();
+    let (shell, words) = own.argv.split_first().ok_or(FileError::NoSuchTest)?;
+    let mut args = Vec::new();
+    for word in words.iter().chain(&context.status_flags) {
+        let is_file = dialect.relative_paths && !word.starts_with('-') && root.join(word).is_file();
+        args.push(if is_file {
+            Arg::below(root, &root.join(word))
+        } else {
+            portable_arg(word, root)
+        });
+    }
+    let (judge, expected_file, expectation) = if suite.run.build.is_predictable && context.runs {
+        let required = dialect.predictable != Predictable::All;
+        (Judge::Allocations { required }, None, Expectation::pass())
+    } else {
+        let (judge, file) = judge(suite, own, &context.name.name).ok_or(FileError::NoSuchTest)?;
+        // The runner has checked the flags for contradictions.
+        (judge, file, context.expectation(None))
+    };
+    let case = TestCase {
+        relative_paths: dialect.relative_paths,
+        env: suite.run.build.env.clone(),
+        unset_env: owned(suite.rules.unset_env),
+        term_grace: dialect.term_grace,
+        expected_file,
+        ..context.into_case(
+            program(suite, shell.as_ref()),
+            args,
+            1.0,
+            judge,
+            expectation,
+        )
+    };
+    let mut case = own.applied_to(case, root);
+    for (name, value) in &mut case.env {
+        if name.ends_with("SAN_OPTIONS") && own.env.contains_key(name) {
+            *value = adapted_sanitizer_options(name, value, &suite.run.options);
+        }
+    }
+    Ok(case)
+}
+
+/// Returns the program at this path. One of the build may have been replaced, by `--shell` for example.
+fn program(suite: &V8Suite, path: &Path) -> Program {
+    let run = &suite.run;
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    if run.build.dir.as_deref() == path.parent() {
+        run.program(name.trim_end_matches(".exe"))
+    } else {
+        Program::Shell(Arg::below(run.root(), path))
+    }
+}
+
+/// Returns the judge of the test with this name, and the file with which it usually compares the output.
+fn judge(suite: &Arc<V8Suite>, own: &OwnTest, name: &str) -> Option<(Judge, Option<Arg>)> {
+    let test = V8Test {
+        suite: Arc::clone(suite),
+        key: TestKey::default(),
+        prepared: V8TestData {
+            exception: own.text("expected exception").map(String::from),
+            asynchronous: own.has("expected report of completion"),
+            ..V8TestData::default()
+        },
+    };
+    let (mut judge, file) = test.judging_by(judging(suite, own)?, name, own.reverse);
+    match &mut judge {
+        Judge::Template {
+            fails, basename, ..
+        } => {
+            *fails = own.says(MUST_FAIL).unwrap_or(*fails);
+            let own_name = own.file.as_deref().and_then(Path::file_name);
+            if !suite.tree.dialect().message_basename_is_js
+                && let Some(own_name) = own_name
+            {
+                *basename = own_name.display().to_string();
+            }
+        }
+        Judge::FileCheck { fails, .. } => *fails = own.says(MUST_FAIL).or(*fails),
+        Judge::Exception { negative, .. } => *negative = own.says(INVERTED).unwrap_or(*negative),
+        _ => {}
+    }
+    Some((judge, file))
+}
