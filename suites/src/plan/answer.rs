@@ -16,8 +16,9 @@ use crate::kind::{OwnTest, RunFacts, RunnerQuery, TestKey, TreeKind};
 use crate::kit::error::ListError;
 use crate::kit::map_in_parallel;
 
-/// The most suites that are asked about at once, each by a process of its own.
-const MAX_AT_ONCE: usize = 32;
+/// How many suites for each processor are asked about at once, each by a process of its own. With more, healthy ones
+/// would miss their time limit. With fewer, a runner that hangs for all of them would cost that limit very often.
+const ASKED_PER_PROCESSOR: usize = 4;
 
 /// The selected tests of one suite, as the tree's own runner would run them.
 #[derive(Debug, Default)]
@@ -148,14 +149,19 @@ impl Inquiry<'_> {
         };
         if let Err(lack) = python::check(&self.run.options.listings) {
             return for_all(AnswerError::NotAsked(format!(
-                "there is no python3: {lack}"
+                "that takes Python 3 ({lack})"
             )));
         }
         if let [_] = suites {
             return for_all(error);
         }
         // One process for all is faster, but one broken suite must not take the others with it.
-        let alone = map_in_parallel(suites, MAX_AT_ONCE, |_, suite| self.ask(&[suite]));
+        let processors = std::thread::available_parallelism().map_or(1, usize::from);
+        let at_once = ASKED_PER_PROCESSOR * processors;
+        let alone = map_in_parallel(suites, at_once, |_, suite| match self.list(&[suite]) {
+            Ok((runner, listed)) => self.divide(runner, listed, &[suite]),
+            Err(error) => vec![Err(error)],
+        });
         alone.into_iter().flatten().collect()
     }
 

@@ -263,8 +263,9 @@ fn settle(opened: Vec<Unsettled>, inquiry: &Inquiry<'_>, notes: &mut Notes) -> V
                     not_understood.clear();
                 }
                 (Err(AnswerError::NotAsked(why)), None) => {
-                    let doubt =
-                        format!("{path} is not known, and was not asked for its tests: {why}");
+                    let doubt = format!(
+                        "{path} is of no known version, and was not asked for its tests: {why}"
+                    );
                     suite.doubt = doubt_from(std::slice::from_ref(&doubt));
                     doubted.entry(doubt).or_default().push(name.clone());
                 }
@@ -291,9 +292,10 @@ fn settle(opened: Vec<Unsettled>, inquiry: &Inquiry<'_>, notes: &mut Notes) -> V
         suites.push(suite);
     }
     for (doubt, names) in doubted {
-        notes
-            .not_understood
-            .push(format!("{doubt}\n    suites in doubt: {}", names.join(" ")));
+        notes.not_understood.push(format!(
+            "{doubt}\n    these suites may differ from those of the tree's own runner: {}",
+            names.join(" ")
+        ));
     }
     suites
 }

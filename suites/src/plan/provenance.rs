@@ -394,6 +394,9 @@ impl Explained<'_> {
             .select(tree.run.options.variants.as_deref())
             .unwrap_or_default();
         Cause::new(match is_selected {
+            true if self.0.suite.answer.is_some() => {
+                "the tree's own runner lists no test of exactly this name"
+            }
             true => "a predictable build cannot check it",
             false if asked.iter().any(|one| one.name == variant) => {
                 "this build runs only the default variant"

@@ -69,6 +69,6 @@ fn the_runner_gives_the_commands_and_overrules_a_skip() {
         &path_tree(&tree, "exit 127"),
         &["--list", "mjsunit"],
     );
-    let doubt = "test/mjsunit/testcfg.py is not known, and was not asked";
+    let doubt = "test/mjsunit/testcfg.py is of no known version, and was not asked";
     assert!(ran.stderr().contains(doubt), "{}", ran.all());
 }

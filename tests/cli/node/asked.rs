@@ -148,12 +148,12 @@ fn a_suite_that_cannot_be_listed_is_refused_and_the_others_run() {
 fn without_python_the_run_says_which_suites_are_in_doubt() {
     let tree = checkout("");
     let without_python = |args: &[&str]| Ran(tree.command(args).env("PATH", "").output().unwrap());
-    let doubt = "tools/test.py is not known, and was not asked for its tests: there is no python3";
+    let doubt = "tools/test.py is of no known version, and was not asked for its tests: that takes Python 3";
     let ran = without_python(&["parallel", "sequential"]);
     says(
         &ran,
         0,
-        &[doubt, "suites in doubt: parallel sequential", "3 passed"],
+        &[doubt, "own runner: parallel sequential", "3 passed"],
     );
     let refusal = "the suite wpt is refused: test/wpt/testcfg.py: `import json` is not understood";
     says(&without_python(&[]), 5, &[refusal, "3 passed"]);
@@ -164,7 +164,7 @@ fn without_python_the_run_says_which_suites_are_in_doubt() {
         0,
         &[
             "--untrusted-tree does not allow it",
-            "suites in doubt: sequential",
+            "own runner: sequential",
         ],
     );
 }

@@ -112,8 +112,9 @@ pub const REFUSED: ExitCode = ExitCode::Broken;
 /// Returns what keeps a run from passing whatever its tests do: refused suites and, unless the settings allow them,
 /// programs that are not built and suites that are not supported.
 pub fn omissions(tree: &Products, selection: &Selection, selectors: &[String]) -> Vec<Omission> {
+    // The lines after the first, such as a traceback, were shown before the run.
     let refused = |reason: &String| Omission {
-        reason: reason.clone(),
+        reason: reason.lines().next().unwrap_or_default().into(),
         exit_code: REFUSED,
     };
     let mut omissions = Vec::from_iter(tree.gaps().refused.iter().map(refused));
