@@ -262,6 +262,11 @@ impl TestCase {
         Some(own)
     }
 
+    /// The file that the test reads as its input, if there is one.
+    pub fn input(&self) -> Option<&Arg> {
+        self.process.as_ref()?.input.as_ref()
+    }
+
     /// The variables that tell a test's process, and wrappers around it, which attempt it is.
     pub fn identifying_env(&self, slot: usize) -> [(String, String); 3] {
         [
@@ -476,8 +481,12 @@ fn embedded_path<'a>(before: &str, path: &'a str) -> Cow<'a, str> {
 /// How the process of a test differs from a plain one. The default differs in nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessSetup {
-    /// What its standard streams are connected to.
+    /// What its standard output and standard error are connected to.
     pub streams: Streams,
+    /// The file that is its standard input, or is typed into its terminal.
+    pub input: Option<Arg>,
+    /// Whether it runs in an empty directory of its own, instead of the root.
+    pub fresh_dir: bool,
     /// The limit of its address space in bytes (RLIMIT_AS).
     pub address_space: Option<u64>,
     /// Whether it must leave no core file (RLIMIT_CORE).
@@ -492,19 +501,18 @@ pub struct ProcessSetup {
     pub supplied: Vec<(String, Supplied)>,
 }
 
-/// What the standard streams of a test are connected to.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// What standard output and standard error of a test are connected to.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Streams {
-    /// No input; both outputs are pipes.
+    /// Two pipes.
     #[default]
     Pipes,
-    /// No input; both outputs are regular files. Node writes to these synchronously, and its tests rely on that.
+    /// One pipe, as with `2>&1`. All output counts as standard output.
+    OnePipe,
+    /// Two regular files. Node writes to these synchronously, and its tests rely on that.
     Files,
-    /// All three are one pseudo-terminal, which is the controlling one. All output counts as standard output.
-    Terminal {
-        /// The file whose content is typed.
-        input: Option<Arg>,
-    },
+    /// One pseudo-terminal, which is the controlling one and has the input too. All output counts as standard output.
+    Terminal,
 }
 
 /// A value that only the executor of a test knows.
@@ -516,16 +524,6 @@ pub enum Supplied {
     SlotNumber,
     /// An empty directory outside the tree, which no other running test uses.
     Directory,
-}
-
-impl ProcessSetup {
-    /// Returns the file that is typed into the terminal, if there is one.
-    pub fn input(&self) -> Option<&Arg> {
-        match &self.streams {
-            Streams::Terminal { input } => input.as_ref(),
-            Streams::Pipes | Streams::Files => None,
-        }
-    }
 }
 
 /// The content of a test: its command, its expectation, and the files that it names.
@@ -546,6 +544,7 @@ struct DecidingParts<'a> {
     env: Vec<(&'a String, &'a String)>,
     unset_env: &'a [String],
     timeout: Duration,
+    process: Option<&'a ProcessSetup>,
     judge: &'a Judge,
     expected: &'a [Outcome],
 }
@@ -572,6 +571,7 @@ impl TestContent {
             env: case.env.iter().collect(),
             unset_env: &case.unset_env,
             timeout: case.timeout,
+            process: case.process.as_deref(),
             judge: &case.judge,
             expected: &case.expectation.outcomes,
         };
@@ -613,6 +613,7 @@ fn own_files(case: &TestCase) -> impl Iterator<Item = &String> {
     case.args
         .iter()
         .chain(&case.expected_file)
+        .chain(case.input())
         .filter_map(path_of)
         .chain(in_recipe)
 }

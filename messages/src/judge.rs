@@ -110,15 +110,14 @@ impl Judge {
         }
     }
 
-    /// Whether the output can be judged only if all of it is kept: standard error follows standard output.
+    /// Whether the output can be judged only if all of it is kept.
     pub fn needs_whole_output(&self) -> bool {
-        matches!(
-            self,
-            Self::Node(NodeJudge {
-                template: Some(_),
-                ..
-            })
-        )
+        match self {
+            // Standard error follows standard output.
+            Self::Node(node) => node.template.is_some(),
+            Self::Checks(checks) => checks.compares_whole_text(),
+            _ => false,
+        }
     }
 }
 
@@ -163,6 +162,12 @@ pub struct Checks {
     pub is_known_failure: bool,
     /// The comparison with the expected file, if there is one.
     pub compare: Option<Compare>,
+    /// What the comments of the test say that it prints.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub inline: InlineOutput,
+    /// What is replaced in a stream before it is compared, in this order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replacements: Vec<Replacement>,
     /// Patterns for standard output.
     pub stdout: Patterns,
     /// Patterns for standard error.
@@ -178,6 +183,14 @@ pub struct Checks {
     /// The name of the test that GoogleTest must report as passed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub google_test: Option<String>,
+}
+
+impl Checks {
+    /// Whether a stream is compared as a whole, and cannot be compared line by line while it goes by.
+    pub fn compares_whole_text(&self) -> bool {
+        !self.replacements.is_empty()
+            || self.compare.is_some_and(|it| it.by == CompareBy::FileCheck)
+    }
 }
 
 /// How a process must end.
@@ -255,13 +268,52 @@ impl Stream {
     }
 }
 
-/// A comparison with the expected file, as bytes.
+/// A comparison with the expected file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Compare {
     /// The stream to compare.
     pub stream: Stream,
-    /// Whether to ignore whitespace at the ends of lines, the kind of line ending, and empty lines at the end.
-    pub by_line: bool,
+    /// How it is compared.
+    pub by: CompareBy,
+}
+
+/// How a stream is compared with an expected text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CompareBy {
+    /// Whitespace at the ends of lines, the kind of line ending, and empty lines at the end are ignored.
+    Lines,
+    /// Each byte counts.
+    Bytes,
+    /// The text has `CHECK` lines, as for LLVM's FileCheck.
+    FileCheck,
+}
+
+/// The expected texts of a test that has no file for them. They are compared [by lines](CompareBy::Lines).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InlineOutput {
+    /// The text of standard output; `None` if any will do.
+    pub stdout: Option<String>,
+    /// The text of standard error; `None` if any will do.
+    pub stderr: Option<String>,
+}
+
+impl InlineOutput {
+    /// Returns the text of this stream.
+    pub fn of(&self, stream: Stream) -> Option<&str> {
+        match stream {
+            Stream::Stdout => self.stdout.as_deref(),
+            Stream::Stderr => self.stderr.as_deref(),
+        }
+    }
+}
+
+/// Replaces what differs from run to run in an output, such as addresses.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Replacement {
+    /// A regular expression, in which `^` and `$` match at line ends.
+    pub pattern: String,
+    /// The text for each match, in which `$1` or `${name}` stands for a group.
+    pub with: String,
 }
 
 /// Regular expressions that a stream must or must not match, in the syntax of the crate `regex`. They match anywhere

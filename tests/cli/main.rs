@@ -21,6 +21,7 @@ mod diff;
 mod expectations;
 mod failures;
 mod finding;
+mod golden;
 mod history;
 mod live;
 mod node;

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use flotilla_execution::executor::LeaseResult;
 use flotilla_execution::pool::{RunEvidence, SetupError, expected_output, trial_failure};
-use flotilla_judge::Judging;
+use flotilla_judge::{Judging, RegexCache};
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding};
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::{Judgement, Outcome, Output, TestCase, Trial};
@@ -156,7 +156,7 @@ impl Attempts {
         let (output, judgement) = loop {
             let output = self.last_step(case, spec, may_be_cached, watch).await?;
             may_be_cached = false;
-            let judgement = judging.judge(&output);
+            let judgement = judging.judge(&output, &RegexCache::default());
             // The cache has whatever the wrapper reported, failures too, because the wrapper always exits with 0. Only a
             // pass saves a run. Anything else from the cache is forgotten, and the test really runs.
             if output.cached && !judgement.as_ref().is_some_and(|it| is_pass(case, it)) {

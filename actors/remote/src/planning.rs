@@ -10,11 +10,11 @@ use flotilla_execution::environment::guest_environment;
 use flotilla_execution::pool::{COMPILED_NAME, ClientPaths, read_tree_file};
 use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::recipe::harness_path;
-use flotilla_messages::{Streams, Supplied, TestCase};
+use flotilla_messages::{Supplied, TestCase};
 use flotilla_os::ReadRoot;
 
 use crate::action::{ActionSpec, RUNNER, TREE};
-use crate::wrapper::{MADE, Plan, ROOT, Report, Step, StepStreams, TEST_DIR, TMP};
+use crate::wrapper::{MADE, Plan, ROOT, Report, Step, TEST_DIR, TMP};
 
 /// The time limit of a probe.
 const PROBE_TIME: Duration = Duration::from_secs(60);
@@ -172,13 +172,11 @@ impl Planner {
             timeout: case.timeout,
             grace: case.term_grace,
             abort: process.abort_on_timeout,
-            streams: match process.streams {
-                Streams::Pipes => StepStreams::Pipes,
-                Streams::Files => StepStreams::Files,
-                Streams::Terminal { input } => {
-                    StepStreams::Terminal(input.map(|file| text(file.resolve(&self.tree))))
-                }
-            },
+            streams: process.streams,
+            input: process
+                .input
+                .map(|file| text(file.resolve(&self.tree)).into()),
+            fresh_dir: process.fresh_dir,
             umask: process.umask,
             address_space: process.address_space,
         }

@@ -21,6 +21,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use flotilla_execution::executor::LeaseId;
+use flotilla_messages::Streams;
 use flotilla_messages::{Exit, LeftBehind, Output};
 use flotilla_os::PathExt;
 use flotilla_os::ReadRoot;
@@ -96,22 +97,14 @@ pub(crate) struct Step {
     pub grace: Option<Duration>,
     /// Whether the command gets SIGABRT instead of SIGTERM.
     pub abort: bool,
-    pub streams: StepStreams,
+    pub streams: Streams,
+    /// The file that is its standard input, or is typed into its terminal.
+    pub input: Option<PathBuf>,
+    /// Whether the command runs in an empty directory.
+    pub fresh_dir: bool,
     pub umask: Option<u32>,
     /// The limit of the address space in bytes.
     pub address_space: Option<u64>,
-}
-
-/// What the standard streams of a command are connected to.
-#[derive(Default, Serialize, Deserialize)]
-pub(crate) enum StepStreams {
-    /// No input, and two pipes.
-    #[default]
-    Pipes,
-    /// No input, and two files.
-    Files,
-    /// A pseudo-terminal, into which this file is typed.
-    Terminal(Option<String>),
 }
 
 /// How the last command of an action ended.
@@ -267,15 +260,18 @@ impl Wrapper {
         let typed;
         // The reaper needs /proc, which a worker may lack, so the test also dies with this thread.
         let mut preparations = vec![PrepareStep::Supervised];
-        let wiring = match &step.streams {
-            StepStreams::Pipes => Wiring::Pipes,
-            StepStreams::Files => Wiring::Files(&output_file),
-            StepStreams::Terminal(input) => {
-                typed = input.as_ref().map(fs::read).transpose()?;
+        let mut input = step.input.as_deref();
+        let wiring = match step.streams {
+            Streams::Pipes => Wiring::Pipes,
+            Streams::OnePipe => Wiring::OnePipe,
+            Streams::Files => Wiring::Files(&output_file),
+            Streams::Terminal => {
+                typed = input.take().map(fs::read).transpose()?;
                 preparations.push(PrepareStep::Terminal);
                 Wiring::Terminal(typed.as_deref().unwrap_or_default())
             }
         };
+        let own_dir = self.tmp.join(TEST_DIR);
         preparations.extend(step.umask.map(PrepareStep::Umask));
         preparations.extend(step.address_space.map(PrepareStep::AddressSpace));
         let argv = step.argv.iter().map(OsString::from).collect();
@@ -296,6 +292,8 @@ impl Wrapper {
             marker: &self.run.value(LEASE),
             orphans: self.orphans.as_ref().map(|orphans| (orphans, LEASE)),
             wiring,
+            input,
+            dir: step.fresh_dir.then_some(&own_dir),
         };
         let limits = Limits {
             timeout: step.timeout,

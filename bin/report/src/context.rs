@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use flotilla_messages::{ProcessSetup, Streams};
 use flotilla_messages::{System, TestCase, TestName, TestReport, shell_words};
 use flotilla_os::ReadRoot;
 use flotilla_suites::Framework;
@@ -200,10 +201,14 @@ impl Context {
         case.argv(&self.root, &self.builtin, Some(compiled))
     }
 
-    /// Returns a test's command for pasting into a shell. If the test's file was put together and not kept, the command
-    /// runs this test again, and nothing else.
+    /// Returns a test's command for pasting into a shell. If the test's file was put together and not kept, or if it
+    /// needs an input or a directory of its own, the command runs this test again, and nothing else.
     pub fn command(&self, case: &TestCase) -> Vec<u8> {
-        if case.recipe.is_none() || self.kept.is_some() {
+        let is_prepared = |it: &ProcessSetup| {
+            it.fresh_dir || it.input.is_some() && it.streams != Streams::Terminal
+        };
+        let needs_runner = case.process.as_deref().is_some_and(is_prepared);
+        if !needs_runner && (case.recipe.is_none() || self.kept.is_some()) {
             return self.direct(case, &self.argv(case));
         }
         let name = self.typed_name(&case.name);

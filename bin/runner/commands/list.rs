@@ -149,7 +149,7 @@ impl<'a> NodeDetails<'a> {
                 .iter()
                 .map(|(name, _)| name.as_str())
                 .collect(),
-            input: process.input().map(Arg::relative),
+            input: case.input().map(Arg::relative),
             address_space: process.address_space,
             no_core: process.no_core,
         }

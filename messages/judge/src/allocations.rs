@@ -117,7 +117,10 @@ mod tests {
         runs.find_map(|(i, stdout)| {
             Some((
                 judging
-                    .judge(&Output::for_tests(stdout, Exit::Code(1)))?
+                    .judge(
+                        &Output::for_tests(stdout, Exit::Code(1)),
+                        &crate::RegexCache::default(),
+                    )?
                     .outcome,
                 i + 1,
             ))

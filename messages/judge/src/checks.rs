@@ -1,14 +1,16 @@
 //! The checks of custom suites and of GoogleTest: exit code, expected text, patterns, an error, and signs of a skip.
 
+use std::sync::Arc;
+
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
-use flotilla_messages::{Captured, Checks, Compare, Exit, ExitRule, Output, Patterns, Stream};
+use flotilla_messages::{Captured, Checks, Exit, ExitRule, Output, Patterns, Stream};
 use regex::Regex;
 
 use crate::crash::is_abort;
-use crate::line_reader::{Comparison, LineEnds, LineJudge};
 use crate::printed::{Printed, TooLong};
-use crate::search::{First, MAX_COMPILED_BYTES};
-use crate::text::{output_regex, quoted, rstrip, split_lines};
+use crate::regexes::{Anchors, RegexCache};
+use crate::search::First;
+use crate::text::quoted;
 
 /// The patterns for this stream.
 fn patterns(checks: &Checks, stream: Stream) -> &Patterns {
@@ -43,7 +45,9 @@ pub(super) fn searched(checks: &Checks, stream: Stream) -> Vec<String> {
 
 /// What is wrong with a pattern; `None` if it is usable.
 pub fn pattern_problem(pattern: &str) -> Option<String> {
-    compile(pattern).err().map(|error| error.to_string())
+    compile(pattern, &RegexCache::default())
+        .err()
+        .map(|error| error.to_string())
 }
 
 /// Returns true if a usable pattern matches any text, because it can match nothing at all: ``, `^`, `.*`, `(SKIP)?`.
@@ -54,7 +58,7 @@ pub fn matches_anything(pattern: &str) -> bool {
             .iter()
             .all(|text| regex.find_at(text, text.len()).is_some())
     };
-    pattern == "^" || compile(pattern).is_ok_and(|regex| at_end(&regex))
+    pattern == "^" || compile(pattern, &RegexCache::default()).is_ok_and(|regex| at_end(&regex))
 }
 
 /// Why a pattern of a suite cannot be used.
@@ -73,27 +77,26 @@ fn describe(error: &regex::Error) -> String {
 }
 
 /// `^` and `$` match at line ends, since output has many lines.
-fn compile(pattern: &str) -> Result<Regex, PatternError> {
-    Ok(output_regex(pattern)
-        .multi_line(true)
-        .size_limit(MAX_COMPILED_BYTES)
-        .build()?)
+fn compile(pattern: &str, regexes: &RegexCache) -> Result<Arc<Regex>, PatternError> {
+    Ok(regexes.get(pattern, Anchors::Lines)?)
 }
 
-/// Why a check fails; `None` if all succeed. `difference` is the result of the comparison with the expected file.
+/// Why a check fails; `None` if all succeed. `difference` is the result of the comparison with the expected texts.
 pub(super) fn failure(
     output: &Output,
     stdout: &Printed<'_>,
     stderr: &Printed<'_>,
     difference: impl FnOnce() -> Result<Option<String>, TooLong>,
     checks: &Checks,
+    regexes: &RegexCache,
 ) -> Result<Option<String>, TooLong> {
     if let Some(why) = exit_failure(output.exit, checks.exit) {
         return Ok(Some(why));
     }
     if output.exit.success()
         && let Some(name) = &checks.google_test
-        && !compile(&google_test_passed(name)).map_or(Ok(false), |line| stdout.matches(&line))?
+        && !compile(&google_test_passed(name), regexes)
+            .map_or(Ok(false), |line| stdout.matches(&line))?
     {
         return Ok(Some(
             "ended with exit code 0, but GoogleTest did not report that the test passed".into(),
@@ -113,9 +116,9 @@ pub(super) fn failure(
     if let Some(why) = difference()? {
         return Ok(Some(why));
     }
-    match pattern_failure(Stream::Stdout, stdout, checks)? {
+    match pattern_failure(Stream::Stdout, stdout, checks, regexes)? {
         Some(why) => Ok(Some(why)),
-        None => pattern_failure(Stream::Stderr, stderr, checks),
+        None => pattern_failure(Stream::Stderr, stderr, checks, regexes),
     }
 }
 
@@ -132,95 +135,25 @@ fn exit_failure(exit: Exit, rule: ExitRule) -> Option<String> {
     }
 }
 
-/// Compares the lines of a stream with those of the expected file, as bytes.
-pub(super) struct ExpectedLines<'a> {
-    comparison: Comparison<'a>,
-    by_line: bool,
-    /// The number of empty lines that may be the last ones, which do not count by line.
-    empty: usize,
-}
-
-impl<'a> ExpectedLines<'a> {
-    pub(super) fn new(expected: &'a [u8], Compare { stream, by_line }: Compare) -> Self {
-        let comparison =
-            Comparison::new(stream.name(), compared_lines(expected, by_line).into_iter());
-        Self {
-            comparison,
-            by_line,
-            empty: 0,
-        }
-    }
-
-    fn compare(&mut self, line: &[u8]) {
-        self.comparison.line(line, |expected| Ok(line == expected));
-    }
-}
-
-impl LineJudge for ExpectedLines<'_> {
-    fn line(&mut self, line: &[u8], _: bool) {
-        if !self.by_line {
-            self.compare(line);
-            return;
-        }
-        let line = rstrip(line);
-        if line.is_empty() {
-            self.empty += 1;
-            return;
-        }
-        // Empty lines count only if another line follows them, which is known now.
-        while self.empty > 0 && !self.comparison.differs() {
-            self.empty -= 1;
-            self.compare(b"");
-        }
-        self.compare(line);
-    }
-
-    fn finish(self: Box<Self>) -> Result<Option<String>, TooLong> {
-        Ok(self.comparison.finish())
-    }
-}
-
-/// Where the compared lines end.
-pub(super) fn line_ends(compare: Compare) -> LineEnds {
-    if compare.by_line {
-        LineEnds::Python
-    } else {
-        LineEnds::Newline
-    }
-}
-
-/// The lines of a text that are compared.
-pub(super) fn compared_lines(text: &[u8], by_line: bool) -> Vec<&[u8]> {
-    if !by_line {
-        return text.split(|byte| *byte == b'\n').collect();
-    }
-    let mut lines: Vec<&[u8]> = split_lines(text).map(rstrip).collect();
-    let full = lines
-        .iter()
-        .rposition(|line| !line.is_empty())
-        .map_or(0, |last| last + 1);
-    lines.truncate(full);
-    lines
-}
-
 fn pattern_failure(
     stream: Stream,
     printed: &Printed<'_>,
     checks: &Checks,
+    regexes: &RegexCache,
 ) -> Result<Option<String>, TooLong> {
     let what = stream.name();
     let patterns = patterns(checks, stream);
     let unusable =
         |pattern: &String, why| Some(format!("cannot use the pattern {pattern:?}: {why}"));
     for pattern in &patterns.required {
-        match compile(pattern) {
+        match compile(pattern, regexes) {
             Ok(regex) if printed.matches(&regex)? => {}
             Ok(_) => return Ok(Some(format!("{what} does not match {pattern:?}"))),
             Err(why) => return Ok(unusable(pattern, why)),
         }
     }
     for pattern in &patterns.forbidden {
-        match compile(pattern) {
+        match compile(pattern, regexes) {
             Ok(regex) if printed.matches(&regex)? => {
                 let found = printed.first(&regex).ok().flatten();
                 // The match may be too long to be shown.
@@ -244,6 +177,7 @@ pub(super) fn skip_reason<'t>(
     stdout: &Printed<'t>,
     stderr: &Printed<'t>,
     checks: &Checks,
+    regexes: &RegexCache,
 ) -> Result<Option<String>, TooLong> {
     if let Some(code) = checks.skip.exit_code
         && output.exit == Exit::Code(code)
@@ -258,7 +192,7 @@ pub(super) fn skip_reason<'t>(
     for (stream, printed) in [(Stream::Stdout, stdout), (Stream::Stderr, stderr)] {
         for pattern in skip_patterns(checks, stream) {
             // An unusable pattern matches nothing. The suite has refused it when it read its configuration.
-            let Ok(regex) = compile(pattern) else {
+            let Ok(regex) = compile(pattern, regexes) else {
                 continue;
             };
             if printed.matches(&regex)? {
@@ -353,7 +287,8 @@ fn google_test_skipped(name: &str) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use flotilla_messages::{
-        Captured, Checks, CrashRule, Exit, ExitRule, Judge, LeftBehind, Outcome, Patterns, SkipRule,
+        Captured, Checks, Compare, CompareBy, CrashRule, Exit, ExitRule, Judge, LeftBehind,
+        Outcome, Patterns, SkipRule,
     };
     use proptest::prelude::*;
 
@@ -391,7 +326,11 @@ mod tests {
         let compared = |by_line, stdout: &str, expected: &str| {
             let compare = Some(Compare {
                 stream: Stream::Stdout,
-                by_line,
+                by: if by_line {
+                    CompareBy::Lines
+                } else {
+                    CompareBy::Bytes
+                },
             });
             failure(
                 &Output::for_tests(stdout, Exit::Code(0)),
@@ -440,7 +379,11 @@ mod tests {
         for by_line in [true, false] {
             let compare = Some(Compare {
                 stream: Stream::Stdout,
-                by_line,
+                by: if by_line {
+                    CompareBy::Lines
+                } else {
+                    CompareBy::Bytes
+                },
             });
             let why = |expected: &[u8]| {
                 let mut output = Output::for_tests("", Exit::Code(0));
@@ -539,7 +482,7 @@ mod tests {
         fn any_output_equals_itself(bytes in any::<Vec<u8>>(), by_line: bool) {
             let mut output = Output::for_tests("", Exit::Code(0));
             output.stdout = Captured::whole(bytes.clone());
-            let compare = Some(Compare { stream: Stream::Stdout, by_line });
+            let compare = Some(Compare { stream: Stream::Stdout, by: if by_line { CompareBy::Lines } else { CompareBy::Bytes } });
             prop_assert_eq!(failure(&output, &bytes, &Checks { compare, ..Checks::default() }), None);
         }
 
@@ -547,7 +490,7 @@ mod tests {
         fn outputs_that_differ_fail(one in any::<Vec<u8>>(), other in any::<Vec<u8>>()) {
             let mut output = Output::for_tests("", Exit::Code(0));
             output.stdout = Captured::whole(one.clone());
-            let compare = Some(Compare { stream: Stream::Stdout, by_line: false });
+            let compare = Some(Compare { stream: Stream::Stdout, by: CompareBy::Bytes });
             let failed = failure(&output, &other, &Checks { compare, ..Checks::default() }).is_some();
             prop_assert_eq!(failed, one != other);
         }
@@ -555,6 +498,8 @@ mod tests {
 
     fn judged(skip: &SkipRule, stdout: &str, stderr: &str, code: i32) -> (Outcome, Option<String>) {
         let checks = Checks {
+            inline: Default::default(),
+            replacements: Vec::new(),
             crashes: CrashRule::Strict,
             exit: ExitRule::Code(0),
             compare: None,

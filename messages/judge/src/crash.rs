@@ -219,7 +219,10 @@ mod tests {
             let mut judging = Judging::new(&judge, None);
             judging.stderr.read(&output.stderr.bytes);
             output.stderr.cut_to(100);
-            let outcome = judging.judge(&output).unwrap().outcome;
+            let outcome = judging
+                .judge(&output, &crate::RegexCache::default())
+                .unwrap()
+                .outcome;
             assert_eq!(outcome, Outcome::Crash, "{report}");
         }
     }

@@ -8,14 +8,15 @@
 use std::collections::HashMap;
 use std::ops::Range;
 
-use flotilla_messages::Output;
 use flotilla_messages::judge::{Judge, MAX_DIFFERENCE, Stream};
 use flotilla_messages::untrusted::{untrusted_lines, with_bytes_shown};
+use flotilla_messages::{Captured, Checks, CompareBy, Output};
 use regex::Regex;
 use similar::{Algorithm, DiffOp, DiffTag, capture_diff_slices, group_diff_ops};
 
+use crate::golden::{self, Golden};
 use crate::text::split_lines;
-use crate::{checks, lines, node, template};
+use crate::{lines, node, template};
 
 /// Maximum number of lines compared on each side, starting at the first difference: bounds the time for any two
 /// texts.
@@ -37,13 +38,11 @@ pub fn difference(
     expected: Option<&[u8]>,
     file: &str,
 ) -> Option<String> {
+    if let Judge::Checks(checks) = judge {
+        return golden_difference(checks, output, expected, file);
+    }
     let expected = expected?;
-    let (captured, actual_name) = match judge {
-        Judge::Checks(checks) if checks.compare?.stream == Stream::Stderr => {
-            (&output.stderr, "<actual stderr>")
-        }
-        _ => (&output.stdout, "<actual>"),
-    };
+    let captured = &output.stdout;
     let (beginning, _) = captured.parts();
     let node_output = match judge {
         Judge::Node(node) => node
@@ -73,13 +72,6 @@ pub fn difference(
             let actual = lines::actual_lines(beginning, &wanted, rules)?;
             (wanted, actual)
         }
-        Judge::Checks(checks) => {
-            let by_line = checks.compare?.by_line;
-            (
-                checks::compared_lines(expected, by_line),
-                checks::compared_lines(beginning, by_line),
-            )
-        }
         Judge::GrokDump => (
             split_lines(expected).collect(),
             split_lines(beginning).collect(),
@@ -87,13 +79,8 @@ pub fn difference(
         _ => return None,
     };
     // V8 takes bytes that are not UTF-8 for equal.
-    let text = if matches!(judge, Judge::Checks(_)) {
-        with_bytes_shown
-    } else {
-        String::from_utf8_lossy
-    };
-    let [wanted, actual] =
-        [wanted, actual].map(|lines| lines.into_iter().map(text).collect::<Vec<_>>());
+    let [wanted, actual] = [wanted, actual]
+        .map(|lines| Vec::from_iter(lines.into_iter().map(String::from_utf8_lossy)));
     let [wanted, actual] =
         [&wanted, &actual].map(|lines| lines.iter().map(AsRef::as_ref).collect());
     let compared = match (judge, &node_output) {
@@ -110,12 +97,38 @@ pub fn difference(
         }
         _ => Compared::by_text(wanted, actual),
     };
-    // The lines after a cut would look as if the test had not printed them, unless the comparison ends before the cut.
-    let complete = captured.cut() == 0 || compared.actual.len() == MAX_COMPARED_LINES;
-    if !complete {
+    compared.unified_unless_cut(captured, file, "<actual>")
+}
+
+/// Returns the difference for the first stream of a custom suite's test that has one.
+fn golden_difference(
+    checks: &Checks,
+    output: &Output,
+    expected: Option<&[u8]>,
+    file: &str,
+) -> Option<String> {
+    if checks.compare.is_some() && expected.is_none() {
         return None;
     }
-    compared.unified(file, actual_name)
+    let streams = [
+        (Stream::Stdout, &output.stdout, "<actual>"),
+        (Stream::Stderr, &output.stderr, "<actual stderr>"),
+    ];
+    streams.into_iter().find_map(|(stream, captured, name)| {
+        let golden = Golden::new(checks, expected.unwrap_or_default(), stream)?;
+        if golden.by == CompareBy::FileCheck {
+            return None;
+        }
+        let (beginning, _) = captured.parts();
+        let actual = golden::replace(&checks.replacements, beginning).ok()?;
+        let [wanted, actual] = [golden.text, &actual].map(|text| {
+            let lines = golden::compared_lines(text, golden.by == CompareBy::Lines);
+            Vec::from_iter(lines.into_iter().map(with_bytes_shown))
+        });
+        let [wanted, actual] =
+            [&wanted, &actual].map(|lines| lines.iter().map(AsRef::as_ref).collect());
+        Compared::by_text(wanted, actual).unified_unless_cut(captured, file, name)
+    })
 }
 
 /// The lines of both sides, with ids that are equal for lines that count as equal.
@@ -209,7 +222,16 @@ impl<'a> Compared<'a> {
         }
     }
 
-    fn unified(&self, file: &str, actual_name: &str) -> Option<String> {
+    fn unified_unless_cut(
+        &self,
+        captured: &Captured,
+        file: &str,
+        actual_name: &str,
+    ) -> Option<String> {
+        // The lines after a cut would look as if the test had not printed them, unless the comparison ends before the cut.
+        if captured.cut() > 0 && self.actual.len() < MAX_COMPARED_LINES {
+            return None;
+        }
         let ops = capture_diff_slices(Algorithm::Myers, &self.wanted_ids, &self.actual_ids);
         if ops.iter().all(|op| op.tag() == DiffTag::Equal) {
             return None;
@@ -331,11 +353,17 @@ mod tests {
     fn text(by_line: bool) -> Judge {
         let compare = Some(Compare {
             stream: Stream::Stdout,
-            by_line,
+            by: if by_line {
+                CompareBy::Lines
+            } else {
+                CompareBy::Bytes
+            },
         });
         let stdout = Patterns::default();
         let stderr = Patterns::default();
         Judge::Checks(Checks {
+            inline: Default::default(),
+            replacements: Vec::new(),
             crashes: CrashRule::Strict,
             exit: ExitRule::Any,
             compare,
@@ -419,6 +447,8 @@ mod tests {
     fn other_judges_have_none() {
         assert_eq!(diff(&Judge::ExitCode, "a", "b"), None);
         let alone = Checks {
+            inline: Default::default(),
+            replacements: Vec::new(),
             crashes: CrashRule::Strict,
             exit: ExitRule::Any,
             compare: None,
@@ -446,7 +476,7 @@ mod tests {
     fn standard_error_is_named_where_it_is_compared() {
         let compare = Some(Compare {
             stream: Stream::Stderr,
-            by_line: true,
+            by: CompareBy::Lines,
         });
         let Judge::Checks(checks) = text(true) else {
             unreachable!()

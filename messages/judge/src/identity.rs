@@ -2,6 +2,7 @@
 
 use std::sync::LazyLock;
 
+use crate::golden::Golden;
 use flotilla_messages::port::work::JudgedRun;
 use flotilla_messages::{
     Captured, Exit, Failure, Judge, Output, Reason, Stream, Symptoms, TestCase, TestReport,
@@ -333,16 +334,12 @@ fn is_sanitizer(report: &ErrorReport<'_>) -> bool {
     report.kind == Kind::Native && report.message_on_one_line().contains("Sanitizer: ")
 }
 
-/// Whether the judge compares this stream with the test's expected file.
+/// Whether the judge compares this stream with an expected text.
 fn is_compared(case: &TestCase, stream: Stream) -> bool {
-    if case.expected_file.is_none() {
-        return false;
-    }
     match &case.judge {
+        Judge::Checks(checks) => Golden::new(checks, &[], stream).is_some(),
+        _ if case.expected_file.is_none() => false,
         Judge::Node(_) => true,
-        Judge::Checks(checks) => checks
-            .compare
-            .is_some_and(|compare| compare.stream == stream),
         _ => stream == Stream::Stdout,
     }
 }

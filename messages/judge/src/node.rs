@@ -239,7 +239,14 @@ mod tests {
         judging.stdout.read(text.as_bytes());
         let mut output = Output::for_tests(&text, Exit::Code(0));
         output.stdout.cut_to(4);
-        assert_eq!(judging.judge(&output).unwrap().why.as_deref(), Some("far"));
+        assert_eq!(
+            judging
+                .judge(&output, &crate::RegexCache::default())
+                .unwrap()
+                .why
+                .as_deref(),
+            Some("far")
+        );
     }
 
     #[test]

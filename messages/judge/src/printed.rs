@@ -11,7 +11,7 @@ use flotilla_messages::Captured;
 use flotilla_messages::judge::{Checks, Judge, Stream};
 use regex::Regex;
 
-use crate::checks::ExpectedLines;
+use crate::golden::Golden;
 use crate::line_reader::{LineEnds, LineJudge, LineReader};
 use crate::search::{First, Searches, WordSearch};
 use crate::text::{is_space, pattern_of, strip};
@@ -188,13 +188,8 @@ pub(super) fn line_reader<'a>(
     stream: Stream,
 ) -> Option<LineReader<'a>> {
     let (judge, ends): (Box<dyn LineJudge + 'a>, _) = match judge {
-        Judge::Checks(Checks { compare, .. }) => {
-            let compare = compare.filter(|compare| compare.stream == stream)?;
-            (
-                Box::new(ExpectedLines::new(expected, compare)),
-                checks::line_ends(compare),
-            )
-        }
+        Judge::Checks(checks) if checks.compares_whole_text() => return None,
+        Judge::Checks(checks) => return Golden::new(checks, expected, stream).map(Golden::reader),
         _ if stream == Stream::Stderr => return None,
         Judge::Template {
             basename, rules, ..

@@ -9,8 +9,9 @@ use regex::Regex;
 use crate::judging::exit_failure;
 use crate::line_reader::LineJudge;
 use crate::printed::{Printed, TooLong};
-use crate::search::{First, MAX_COMPILED_BYTES};
-use crate::text::{constant_regex, output_regex, quoted};
+use crate::regexes::{Anchors, RegexCache};
+use crate::search::First;
+use crate::text::{constant_regex, quoted};
 
 /// What an asynchronous test prints when it completes.
 const COMPLETE: &str = "Test262:AsyncTestComplete";
@@ -28,7 +29,11 @@ pub(super) static LOADED: LazyLock<Regex> =
 pub(super) static ENDED: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(&format!(r"(?m){END_MARK}$")));
 
-fn phase_by_signs(signs: &PhaseSigns, report: &str) -> Result<Option<Phase>, HostPatternError> {
+fn phase_by_signs(
+    signs: &PhaseSigns,
+    report: &str,
+    regexes: &RegexCache,
+) -> Result<Option<Phase>, HostPatternError> {
     let signs = [
         (Phase::Runtime, &signs.runtime),
         (Phase::Resolution, &signs.resolution),
@@ -36,7 +41,7 @@ fn phase_by_signs(signs: &PhaseSigns, report: &str) -> Result<Option<Phase>, Hos
     ];
     for (phase, sign) in signs {
         if let Some(sign) = sign
-            && compiled(sign)?.is_match(report)
+            && regexes.get(sign, Anchors::Text)?.is_match(report)
         {
             return Ok(Some(phase));
         }
@@ -53,6 +58,13 @@ pub enum HostPatternError {
     /// The pattern cannot tell the type of an error.
     #[error("the pattern for errors has no group 'type': (?P<type>...)")]
     NoTypeGroup,
+}
+
+/// A host's patterns for errors, and where they are compiled.
+#[derive(Clone, Copy)]
+pub(super) struct HostPatterns<'a> {
+    pub(super) uncaught: &'a Uncaught,
+    pub(super) regexes: &'a RegexCache,
 }
 
 /// What a shell reports when it ends.
@@ -74,10 +86,12 @@ struct ReportedError {
 /// # Errors
 /// What is wrong with one of them.
 pub fn check_uncaught(uncaught: &Uncaught) -> Result<(), HostPatternError> {
+    let regexes = RegexCache::default();
     if let Some(phases) = &uncaught.phases {
-        phase_by_signs(phases, "")?;
+        phase_by_signs(phases, "", &regexes)?;
     }
-    let has_type = compiled(&uncaught.pattern)?
+    let has_type = regexes
+        .get(&uncaught.pattern, Anchors::Text)?
         .capture_names()
         .flatten()
         .any(|name| name == "type");
@@ -90,7 +104,7 @@ pub fn check_uncaught(uncaught: &Uncaught) -> Result<(), HostPatternError> {
 
 /// The phase of an error, if its report shows it.
 fn phase_of_error(
-    uncaught: &Uncaught,
+    host: HostPatterns<'_>,
     kind: &str,
     First { captures, text }: &First<'_>,
 ) -> Option<Phase> {
@@ -101,40 +115,34 @@ fn phase_of_error(
         return None;
     }
     let report = &text[captures.get_match().start()..];
-    phase_by_signs(uncaught.phases.as_ref()?, report).unwrap_or_else(|error| {
+    phase_by_signs(host.uncaught.phases.as_ref()?, report, host.regexes).unwrap_or_else(|error| {
         log::debug!("the phase of an error is unknown: {error}");
         None
     })
 }
 
-fn compiled(pattern: &str) -> Result<Regex, HostPatternError> {
-    Ok(output_regex(pattern)
-        .size_limit(MAX_COMPILED_BYTES)
-        .build()?)
-}
-
 /// What the shell reports. The first match on stderr counts, otherwise the first on stdout.
 fn find_report<'t>(
-    uncaught: &Uncaught,
+    host: HostPatterns<'_>,
     pattern: &Regex,
     streams: [&Printed<'t>; 2],
 ) -> Result<Option<ShellReport>, TooLong> {
     for stream in streams {
         let found = stream.first(pattern)?;
-        if let Some(report) = found.and_then(|found| parse_report(uncaught, pattern, &found)) {
+        if let Some(report) = found.and_then(|found| parse_report(host, pattern, &found)) {
             return Ok(Some(report));
         }
     }
     Ok(None)
 }
 
-fn parse_report(uncaught: &Uncaught, pattern: &Regex, found: &First<'_>) -> Option<ShellReport> {
+fn parse_report(host: HostPatterns<'_>, pattern: &Regex, found: &First<'_>) -> Option<ShellReport> {
     let First { captures, text } = found;
     let line_at = |start: usize| text[start..].lines().next().unwrap_or_default().to_owned();
     if let Some(kind) = captures.name("type") {
         // A group such as `[^:\n]*` takes the CR of a line's end.
         let name = kind.as_str().trim_end_matches('\r');
-        let phase = phase_of_error(uncaught, name, found);
+        let phase = phase_of_error(host, name, found);
         let line = line_at(kind.start());
         return Some(ShellReport::Error(ReportedError {
             kind: name.to_owned(),
@@ -164,7 +172,7 @@ pub(super) fn failure<'t>(
     stderr: &Printed<'t>,
     completion: impl FnOnce() -> Result<Option<String>, TooLong>,
     negative: Option<&Negative>,
-    uncaught: &Uncaught,
+    host: HostPatterns<'_>,
     harness: HarnessReport,
 ) -> Result<Option<String>, TooLong> {
     let ended_normally = || match negative {
@@ -176,13 +184,13 @@ pub(super) fn failure<'t>(
     let Some(ended) = exit_failure(exit) else {
         return ended_normally();
     };
-    let pattern = match compiled(&uncaught.pattern) {
+    let pattern = match host.regexes.get(&host.uncaught.pattern, Anchors::Text) {
         Ok(pattern) => pattern,
-        Err(error) => return Ok(Some(error.to_string())),
+        Err(error) => return Ok(Some(HostPatternError::from(error).to_string())),
     };
     // Some shells exit with an error code after an unhandled rejection, which is no error in the language. The test is then
     // judged as if it had ended well, unless a signal ended it.
-    let found = match find_report(uncaught, &pattern, [stderr, stdout])? {
+    let found = match find_report(host, &pattern, [stderr, stdout])? {
         Some(ShellReport::Rejection) if matches!(exit, Exit::Code(_)) => return ended_normally(),
         Some(ShellReport::Error(found)) => Some(found),
         _ => None,
@@ -401,7 +409,7 @@ mod tests {
             let mut judging = Judging::new(&by, None);
             judging.stdout.read(stdout.as_bytes());
             assert_eq!(
-                judging.judge(&output).as_ref(),
+                judging.judge(&output, &RegexCache::default()).as_ref(),
                 Some(&judgement),
                 "while it goes by"
             );

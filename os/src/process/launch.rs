@@ -8,6 +8,7 @@ use std::process::Command;
 use std::sync::OnceLock;
 
 use flotilla_messages::{LeaseId, System};
+use std::fs::File;
 
 use super::{HangInspector, Orphans, marker, system};
 use crate::errors::errno;
@@ -31,6 +32,10 @@ pub struct Launch<'a> {
     pub orphans: Option<(&'a Orphans, LeaseId)>,
     /// What its standard streams are connected to.
     pub wiring: Wiring<'a>,
+    /// The file of the tree that is its standard input, unless it has a terminal; `None` for no input.
+    pub input: Option<&'a Path>,
+    /// Its working directory; `None` for the root.
+    pub dir: Option<&'a Path>,
     /// Looks at the command if it exceeds its time limit.
     pub inspector: Option<&'a dyn HangInspector>,
 }
@@ -50,6 +55,8 @@ impl<'a> Launch<'a> {
             marker,
             orphans: None,
             wiring: Wiring::Pipes,
+            input: None,
+            dir: None,
             inspector: None,
         }
     }
@@ -58,9 +65,11 @@ impl<'a> Launch<'a> {
 /// What the standard streams of a command are connected to.
 #[derive(Clone, Copy, Debug)]
 pub enum Wiring<'a> {
-    /// No input, and two pipes.
+    /// Two pipes.
     Pipes,
-    /// No input, and two files without names. They are created at this path, which nothing else may use.
+    /// One pipe for both outputs, which is read as standard output.
+    OnePipe,
+    /// Two files without names. They are created at this path, which nothing else may use.
     Files(&'a Path),
     /// A pseudo-terminal with this input. The command gets no process group: it must
     /// [start a session](crate::process::preparation::PrepareStep::Terminal) itself.
@@ -223,7 +232,10 @@ impl Launcher {
     pub fn command(&self, launch: Launch<'_>) -> Result<Command, ProcessError> {
         let (word, args) = launch.argv.split_first().ok_or(ProcessError::Empty)?;
         let mut command = Command::new(self.program(word)?);
-        command.args(args).current_dir(&self.root).env_clear();
+        command
+            .args(args)
+            .current_dir(launch.dir.unwrap_or(&self.root))
+            .env_clear();
         system::lead_group(&mut command, word, launch.wiring);
         for (name, value) in &self.env {
             let is_unset = |unset: &String| System::HOST.is_same_variable(name, unset);
@@ -235,6 +247,17 @@ impl Launcher {
             .envs(launch.env)
             .env(marker::VARIABLE, launch.marker);
         Ok(command)
+    }
+
+    /// Opens the input of a command, if it has one.
+    pub(super) fn input(&self, launch: Launch<'_>) -> Result<Option<File>, ProcessError> {
+        let Some(path) = launch.input else {
+            return Ok(None);
+        };
+        let file = self.root.open(path).map_err(|error| {
+            ProcessError::Prepare(format!("cannot read {}: {error}", path.display()))
+        })?;
+        Ok(Some(file))
     }
 
     /// Returns the absolute path of a program: with a bare name, std would have to fork.
@@ -297,6 +320,8 @@ mod tests {
             marker: "m",
             orphans: None,
             wiring: Wiring::Pipes,
+            input: None,
+            dir: None,
         };
         let command = launcher().command(launch).unwrap();
         let expected = [("B", "2"), ("FLOTILLA_RUN", "m"), ("PATH", "/nowhere:/bin")];

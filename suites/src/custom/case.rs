@@ -6,14 +6,16 @@ use std::sync::Arc;
 
 use flotilla_messages::judge::strict_sanitizer_options;
 use flotilla_messages::{
-    Arg, Checks, CrashRule, ExitRule, Expectation, Judge, Outcome, Program, TestCase,
+    Arg, Checks, CrashRule, ExitRule, Expectation, InlineOutput, Judge, Outcome, ProcessSetup,
+    Program, Replacement, TestCase,
 };
 
 use super::config::CustomKind;
 use super::find::{CustomTest, RUN_DISABLED, is_disabled};
-use super::loader::FILE;
-use super::suite::CustomSuite;
-use super::template::{Hole, SuitePlaces, Values, no_value_message};
+use super::golden::Announced;
+use super::loader::{FILE, is_there};
+use super::suite::{CustomSuite, TestCommand, TestProgram};
+use super::template::{Hole, SuitePlaces, Template, Values, no_value_message};
 use crate::expectations::Outcomes;
 use crate::kind::{
     CaseContext, FileError, OwnFlags, PreparedTest, Source, TestError, TestFlags, TestKey,
@@ -54,6 +56,25 @@ impl Values for OfTest<'_> {
     }
 }
 
+impl OfTest<'_> {
+    /// Returns the value of a template of one word.
+    fn path(&self, template: &Template) -> Result<Option<Arg>, TestError> {
+        let words = template.fill(self).map_err(no_value_message)?;
+        Ok(words.into_iter().next())
+    }
+
+    /// Returns the program of this test: its own, or the one that all tests of the command share.
+    fn program(&self, command: &TestCommand) -> Result<Program, TestError> {
+        match &command.program {
+            TestProgram::Shared(program) => Ok(program.clone()),
+            TestProgram::OfTest(word) => match self.path(word)? {
+                Some(path @ (Arg::Path(_) | Arg::Text(_))) => Ok(Program::Shell(path)),
+                _ => Err("its command does not begin with a program's path".into()),
+            },
+        }
+    }
+}
+
 /// A test of a custom suite whose source was read.
 #[derive(Debug)]
 pub struct CustomPrepared {
@@ -65,8 +86,10 @@ pub struct CustomPrepared {
     source_flags: Vec<String>,
     /// Environment variables of the suite and of the source's directives.
     env: BTreeMap<String, String>,
-    /// The exit code that a directive expects.
+    /// The exit code that a directive or a comment expects.
     exit_code: Option<i32>,
+    /// The output that its comments expect.
+    inline: InlineOutput,
     /// True if the frontmatter has `negative`: the test must end with an error.
     negative: bool,
     /// The type of that error.
@@ -91,6 +114,7 @@ impl CustomPrepared {
             source_flags: Vec::new(),
             env: config.env.clone(),
             exit_code: None,
+            inline: InlineOutput::default(),
             negative: false,
             exception: None,
         };
@@ -99,7 +123,8 @@ impl CustomPrepared {
         };
         let root = &suite.places.root;
         let cannot = ReadError::at(path);
-        if config.directives.is_none() && !config.judge.test262 {
+        if config.directives.is_none() && config.judge.comments.is_empty() && !config.judge.test262
+        {
             // A program that is given a pipe would wait for its deadline. One that cannot open its file would fail, which
             // may be just what is expected.
             root.open(path).map_err(cannot)?;
@@ -107,6 +132,10 @@ impl CustomPrepared {
         }
         let source = root.read(path).map_err(cannot)?;
         let named = |error: TestError| FileError::Invalid(error, path.clone());
+        let announced = Announced::read(&source, &config.judge.comments)
+            .map_err(|error| named(error.into()))?;
+        prepared.inline = announced.output;
+        prepared.exit_code = announced.exit_code.map(i32::from);
         if let Some(comment) = &config.directives {
             let found =
                 super::directives::read(&source, comment).map_err(|error| named(error.into()))?;
@@ -114,7 +143,7 @@ impl CustomPrepared {
             prepared.files = found.files.iter().map(arg).collect();
             prepared.source_flags = found.flags;
             prepared.env.extend(found.env);
-            prepared.exit_code = found.exit_code;
+            prepared.exit_code = found.exit_code.or(prepared.exit_code);
         }
         if config.judge.test262 {
             let fields = frontmatter::read(&source, Quirks::CUSTOM)
@@ -145,20 +174,38 @@ impl CustomPrepared {
         flags
     }
 
-    /// Returns the program of this test: its own, or the one that all tests of the suite share.
-    fn program(&self, values: &OfTest<'_>) -> Result<Program, TestError> {
-        let Some(word) = &self.suite.program_of_test else {
-            return Ok(self.suite.program.clone());
-        };
-        match word
-            .fill(values)
-            .map_err(no_value_message)?
-            .into_iter()
-            .next()
-        {
-            Some(path @ (Arg::Path(_) | Arg::Text(_))) => Ok(Program::Shell(path)),
-            _ => Err("its command does not begin with a program's path".into()),
+    /// Returns the command of this test and the replacements in its output, after the suite's `[[override]]` tables.
+    fn overridden(&self) -> (&TestCommand, Vec<Replacement>) {
+        let suite = &*self.suite;
+        let mut command = &suite.command;
+        let mut replacements = suite.config.judge.replacements.clone();
+        for (table, own) in suite.config.overrides.iter().zip(&suite.override_commands) {
+            if suite
+                .test(self.key)
+                .is_some_and(|test| suite.is_overridden(test, table))
+            {
+                command = own.as_ref().unwrap_or(command);
+                replacements.extend_from_slice(&table.replacements);
+            }
         }
+        (command, replacements)
+    }
+
+    /// Returns how the test's process differs from a plain one, if it does.
+    fn process(&self, values: &OfTest<'_>) -> Result<Option<Box<ProcessSetup>>, TestError> {
+        let config = &self.suite.config;
+        let mut process = ProcessSetup {
+            streams: config.judge.streams,
+            fresh_dir: config.fresh_dir,
+            ..ProcessSetup::default()
+        };
+        if let Some(template) = &config.stdin
+            && let Some(file) = values.path(template)?
+            && is_there(Path::new(&file.resolve(values.root())))
+        {
+            process.input = Some(file);
+        }
+        Ok((process != ProcessSetup::default()).then(|| Box::new(process)))
     }
 
     /// Returns the expectation of the test. Flags are checked for contradictions only in suites whose engine gets the
@@ -205,8 +252,10 @@ impl PreparedTest for CustomPrepared {
             files: &self.files,
             seed: context.run.options.random_seed,
         };
-        let args = suite.args.fill(&values).map_err(no_value_message)?;
-        let program = self.program(&values)?;
+        let (command, replacements) = self.overridden();
+        let args = command.args.fill(&values).map_err(no_value_message)?;
+        let program = values.program(command)?;
+        let process = self.process(&values)?;
         let slow = context.outcomes.has(Outcomes::SLOW);
         let mut patience = config.timeout_factor;
         if slow {
@@ -215,11 +264,7 @@ impl PreparedTest for CustomPrepared {
         let judge = &config.judge;
         let expected_file = match &judge.expected {
             None => None,
-            Some((template, _)) => template
-                .fill(&values)
-                .map_err(no_value_message)?
-                .into_iter()
-                .next(),
+            Some((template, _)) => values.path(template)?,
         };
         // A test that must end with an error must also exit with a code other than 0.
         let exit = match (self.exit_code, judge.exit) {
@@ -236,6 +281,8 @@ impl PreparedTest for CustomPrepared {
             is_known_failure: expectation.outcomes != [Outcome::Pass],
             crashes: judge.crashes.unwrap_or(context.run.rules.crashes),
             compare: judge.expected.as_ref().map(|(_, compare)| *compare),
+            inline: self.inline.clone(),
+            replacements,
             stdout: judge.stdout.clone(),
             stderr: judge.stderr.clone(),
             error: self.exception.clone(),
@@ -254,13 +301,14 @@ impl PreparedTest for CustomPrepared {
                 }
             }
         }
-        let random_seed = config.command.has(Hole::Seed).then_some(values.seed);
+        let random_seed = command.args.has(Hole::Seed).then_some(values.seed);
         let case = context.into_case(program, args, patience, Judge::Checks(checks), expectation);
         Ok(TestCase {
             timeout: config.timeout.unwrap_or(case.timeout),
             env,
             unset_env: config.unset_env.clone(),
             expected_file,
+            process,
             reason_patterns: judge.reasons.clone(),
             slow,
             setup: suite.setup.clone().map(Box::new),

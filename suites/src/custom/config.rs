@@ -4,14 +4,17 @@ use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
-use flotilla_judge::{matches_anything, pattern_problem};
-use flotilla_messages::{Compare, CrashRule, ExitRule, Patterns, SkipRule, Stream};
+use flotilla_messages::{
+    Compare, CompareBy, CrashRule, ExitRule, Patterns, Replacement, SkipRule, Stream, Streams,
+};
 use toml::Spanned;
 
+use super::golden::{CommentRule, replacements};
 use super::keys::{
-    RawAbort, RawCompare, RawExit, RawJudge, RawKind, RawLeak, RawStream, SuiteToml,
+    RawAbort, RawComment, RawCompare, RawExit, RawJudge, RawKind, RawLeak, RawOverride, RawStream,
+    SuiteToml,
 };
-use super::patterns::FilePatterns;
+use super::patterns::{FilePatterns, expression};
 use super::template::{Allowed, Hole, Template};
 use crate::expectations::table::{Expect, OneOrMany, place_in, seconds, toml_problem};
 use crate::syntax::python::{Diagnostic, Problem};
@@ -24,6 +27,12 @@ pub struct Config {
     pub kind: CustomKind,
     /// The command that runs one test.
     pub command: Template,
+    /// The path of the file that is a test's standard input.
+    pub stdin: Option<Template>,
+    /// True if each test runs in an empty directory of its own.
+    pub fresh_dir: bool,
+    /// The `[[override]]` tables.
+    pub overrides: Vec<Override>,
     /// The directory of the tests, relative to the suite's directory.
     pub dir: String,
     /// Flags for every test.
@@ -52,6 +61,19 @@ pub struct Config {
     pub expect: Vec<Spanned<Expect>>,
     /// Warnings for the user, each with file and line.
     pub warnings: Vec<String>,
+}
+
+/// Another command or further replacements for some tests.
+#[derive(Clone, Debug)]
+pub struct Override {
+    /// Patterns of the files of these tests.
+    pub files: FilePatterns,
+    /// The command that runs one of them.
+    pub command: Option<Template>,
+    /// Replacements that follow those of the suite.
+    pub replacements: Vec<Replacement>,
+    /// The byte offset of the table in the file.
+    pub at: usize,
 }
 
 /// How the tests of a suite are found.
@@ -87,6 +109,12 @@ pub struct JudgeConfig {
     pub crashes: Option<CrashRule>,
     /// The path of the file that a stream is compared with, and how it is compared.
     pub expected: Option<(Template, Compare)>,
+    /// Whether both streams go into one pipe.
+    pub streams: Streams,
+    /// What is replaced in a stream before it is compared.
+    pub replacements: Vec<Replacement>,
+    /// The kinds of comments by which a test says what it prints.
+    pub comments: Vec<CommentRule>,
     /// Patterns that standard output must and must not match.
     pub stdout: Patterns,
     /// Patterns that standard error must and must not match.
@@ -160,9 +188,14 @@ impl Config {
             .expect
             .iter()
             .filter_map(|table| table.get_ref().setup());
+        let of_overrides = raw
+            .overrides
+            .iter()
+            .filter_map(|table| table.get_ref().command.as_ref());
         let commands = raw
             .command
             .iter()
+            .chain(of_overrides)
             .chain(&raw.list)
             .chain(&raw.setup)
             .chain(of_tests);
@@ -183,7 +216,9 @@ impl Config {
             CustomKind::GoogleTest { program } => Some(program),
             CustomKind::List { list } => Some(list),
         };
+        let of_overrides = self.overrides.iter().filter_map(|it| it.command.as_ref());
         std::iter::once(&self.command)
+            .chain(of_overrides)
             .chain(listing)
             .any(|template| template.has(Hole::Build))
     }
@@ -191,6 +226,7 @@ impl Config {
 
 fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
     misplaced(&raw)?;
+    contradictions(&raw)?;
     let missing = |key: &str, kind: &str| {
         Problem::new(
             0,
@@ -244,7 +280,13 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
         RawKind::Gtest | RawKind::List => Hole::Name,
     };
     // The command of a suite of files may also find the file by the test's name.
-    if !command.has(key) && !command.has(Hole::Name) {
+    let stdin = raw
+        .stdin
+        .as_ref()
+        .map(|path| parse_path(text, path, expected_holes));
+    let stdin = stdin.transpose()?;
+    let names_test = |it: &Template| it.has(key) || it.has(Hole::Name);
+    if !names_test(&command) && !stdin.as_ref().is_some_and(names_test) {
         let at = raw
             .command
             .and_then(|command| command.texts.first().map(|word| word.span().start));
@@ -290,9 +332,13 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
         }
     }
     let judge = judge(text, raw.judge, expected_holes)?;
+    let overrides = raw.overrides.iter().map(|table| read_override(text, table));
     Ok(Config {
         kind,
         command,
+        stdin,
+        fresh_dir: raw.fresh_dir,
+        overrides: overrides.collect::<Result<_, _>>()?,
         dir: raw.dir.map(Spanned::into_inner).unwrap_or_default(),
         flags: raw.flags,
         env: raw
@@ -321,6 +367,58 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
         expect: raw.expect,
         warnings: Vec::new(),
     })
+}
+
+fn read_override(text: &str, table: &Spanned<RawOverride>) -> Result<Override, Problem> {
+    let raw = table.get_ref();
+    let command = raw
+        .command
+        .as_ref()
+        .map(|it| parse_command(text, it, FILES_HOLES));
+    Ok(Override {
+        files: FilePatterns::read(&raw.files)?,
+        command: command.transpose()?,
+        replacements: replacements(&raw.replace)?,
+        at: table.span().start,
+    })
+}
+
+/// Rejects keys that other keys leave without effect: the tests would be checked less than their author thinks.
+fn contradictions(raw: &SuiteToml) -> Result<(), Problem> {
+    let judge = &raw.judge;
+    let refuse = |value: &Spanned<String>, message| Err(Problem::new(value.span().start, message));
+    if judge.stream == RawStream::Both {
+        let patterns = [&judge.stderr, &judge.stderr_not, &judge.skip_stderr];
+        let patterns = patterns.into_iter().flat_map(|it| &it.texts);
+        let comments = judge.comment.iter().filter_map(|it| it.stderr.as_ref());
+        if let Some(value) = patterns.chain(comments).next() {
+            return refuse(
+                value,
+                "with stream = \"both\", all output is standard output",
+            );
+        }
+    }
+    let has_same_stream = |comment: &RawComment| match judge.stream {
+        RawStream::Stderr => comment.stderr.is_some(),
+        RawStream::Stdout | RawStream::Both => comment.stdout.is_some(),
+    };
+    if let Some(file) = &judge.expected
+        && judge.comment.iter().any(has_same_stream)
+    {
+        return refuse(file, "comments already give the text of this stream");
+    }
+    let has_text = |it: &RawComment| it.stdout.is_some() || it.stderr.is_some();
+    let of_overrides = raw.overrides.iter().flat_map(|it| &it.get_ref().replace);
+    if judge.expected.is_none()
+        && !judge.comment.iter().any(has_text)
+        && let Some(first) = judge.replace.iter().chain(of_overrides).next()
+    {
+        return refuse(
+            &first.pattern,
+            "nothing is compared: replacements need `expected` or `comment`",
+        );
+    }
+    Ok(())
 }
 
 /// Checks that an input is a path below the root.
@@ -376,6 +474,18 @@ fn misplaced(raw: &SuiteToml) -> Result<(), Problem> {
             "gtest",
         ),
         ("list", first(&raw.list), RawKind::List, "list"),
+        (
+            "judge.comment",
+            raw.judge.comment.first().map(|it| it.pattern.span().start),
+            of_files,
+            "files",
+        ),
+        (
+            "override",
+            raw.overrides.first().map(|it| it.span().start),
+            of_files,
+            "files",
+        ),
     ];
     for (key, at, kind, name) in keys {
         if kind != raw.kind
@@ -391,20 +501,27 @@ fn misplaced(raw: &SuiteToml) -> Result<(), Problem> {
 }
 
 fn judge(text: &str, raw: RawJudge, holes: Allowed) -> Result<JudgeConfig, Problem> {
-    let stream = match raw.stream {
-        RawStream::Stdout => Stream::Stdout,
-        RawStream::Stderr => Stream::Stderr,
+    let (stream, streams) = match raw.stream {
+        RawStream::Stdout => (Stream::Stdout, Streams::Pipes),
+        RawStream::Stderr => (Stream::Stderr, Streams::Pipes),
+        RawStream::Both => (Stream::Stdout, Streams::OnePipe),
+    };
+    let by = match raw.compare {
+        RawCompare::Lines => CompareBy::Lines,
+        RawCompare::Exact => CompareBy::Bytes,
+        RawCompare::Filecheck => CompareBy::FileCheck,
     };
     let expected = match &raw.expected {
+        None if by == CompareBy::FileCheck => {
+            let message = "compare = \"filecheck\" needs the file with the CHECK lines: expected = \"{file}\"";
+            return Err(Problem::new(
+                text.find("filecheck").unwrap_or_default(),
+                message,
+            ));
+        }
         None => None,
         // The path need not contain a placeholder: all tests may have the same expected output.
-        Some(path) => Some((
-            parse_path(text, path, holes)?,
-            Compare {
-                stream,
-                by_line: raw.compare == RawCompare::Lines,
-            },
-        )),
+        Some(path) => Some((parse_path(text, path, holes)?, Compare { stream, by })),
     };
     let exit = raw
         .exit_code
@@ -421,6 +538,13 @@ fn judge(text: &str, raw: RawJudge, holes: Allowed) -> Result<JudgeConfig, Probl
         exit,
         crashes,
         expected,
+        streams,
+        replacements: replacements(&raw.replace)?,
+        comments: raw
+            .comment
+            .iter()
+            .map(CommentRule::read)
+            .collect::<Result<_, _>>()?,
         stdout: patterns(&raw.stdout, &raw.stdout_not)?,
         stderr: patterns(&raw.stderr, &raw.stderr_not)?,
         test262: raw.test262.is_some_and(Spanned::into_inner),
@@ -537,21 +661,7 @@ pub fn patterns(required: &OneOrMany, forbidden: &OneOrMany) -> Result<Patterns,
 /// # Errors
 /// An invalid regular expression, or one that says nothing as it matches any text, with its position.
 pub fn expressions(value: &OneOrMany) -> Result<Vec<String>, Problem> {
-    let texts = value
-        .texts
-        .iter()
-        .map(|item| match pattern_problem(item.get_ref()) {
-            None if matches_anything(item.get_ref()) => Err(Problem::new(
-                item.span().start,
-                "this pattern matches any text, even none",
-            )),
-            None => Ok(item.get_ref().clone()),
-            Some(why) => Err(Problem::new(
-                item.span().start,
-                format!("invalid regular expression: {why}"),
-            )),
-        });
-    texts.collect()
+    value.texts.iter().map(expression).collect()
 }
 
 #[cfg(test)]
@@ -601,7 +711,7 @@ mod tests {
             all.expected.unwrap().1,
             Compare {
                 stream: Stream::Stderr,
-                by_line: false
+                by: CompareBy::Bytes
             }
         );
         assert_eq!(

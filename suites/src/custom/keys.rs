@@ -39,6 +39,13 @@ pub struct SuiteToml {
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     pub command: Option<OneOrMany>,
+    /// The file that is a test's standard input, such as `{dir}/{name}.in`. A test without that file gets no input.
+    #[serde(default)]
+    #[cfg_attr(test, schemars(with = "String"))]
+    pub stdin: Option<Spanned<String>>,
+    /// Whether each test runs in an empty directory of its own, instead of the root.
+    #[serde(default)]
+    pub fresh_dir: bool,
     /// The directory of the tests, relative to the suite's.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "String"))]
@@ -87,6 +94,61 @@ pub struct SuiteToml {
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "Vec<Expect>"))]
     pub expect: Vec<Spanned<Expect>>,
+    /// For kind = "files": another command or further replacements for some tests.
+    #[serde(default, rename = "override")]
+    #[cfg_attr(test, schemars(with = "Vec<RawOverride>"))]
+    pub overrides: Vec<Spanned<RawOverride>>,
+}
+
+/// Another command or further replacements for some tests.
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub struct RawOverride {
+    /// Patterns of the files of these tests, relative to `dir`.
+    pub files: OneOrMany,
+    /// The command that runs one of them. The last table that matches a test counts.
+    #[serde(default)]
+    #[cfg_attr(test, schemars(with = "OneOrMany"))]
+    pub command: Option<OneOrMany>,
+    /// Replacements that follow those of `[judge]`.
+    #[serde(default)]
+    pub replace: Vec<RawReplacement>,
+}
+
+/// What is replaced in the output before it is compared.
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct RawReplacement {
+    /// A regular expression.
+    #[cfg_attr(test, schemars(with = "String"))]
+    pub pattern: Spanned<String>,
+    /// The text for each match, in which `$1` or `${name}` is a group, and `$$` a dollar sign.
+    #[cfg_attr(test, schemars(with = "String"))]
+    pub with: Spanned<String>,
+}
+
+/// A kind of comment by which a test says what it prints.
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub struct RawComment {
+    /// A regular expression for a line of the test's source. The first table that matches a line counts.
+    #[cfg_attr(test, schemars(with = "String"))]
+    pub pattern: Spanned<String>,
+    /// The line that standard output must have for each such comment. `$1` is a group, `$line` the comment's line number.
+    #[serde(default)]
+    #[cfg_attr(test, schemars(with = "String"))]
+    pub stdout: Option<Spanned<String>>,
+    /// The same for standard error.
+    #[serde(default)]
+    #[cfg_attr(test, schemars(with = "String"))]
+    pub stderr: Option<Spanned<String>>,
+    /// The exit code of a test that has such a comment.
+    #[serde(default)]
+    #[cfg_attr(test, schemars(with = "u8"))]
+    pub exit_code: Option<u8>,
 }
 
 /// How the tests of a suite are found.
@@ -119,8 +181,12 @@ pub struct RawJudge {
     pub expected: Option<Spanned<String>>,
     /// How to compare the output with the file of `expected` [default: lines].
     pub compare: RawCompare,
-    /// Which stream to compare with the file of `expected` [default: stdout].
+    /// Which stream to compare with the file of `expected`. With `both`, all output is standard output [default: stdout].
     pub stream: RawStream,
+    /// What is replaced in the output before it is compared, in this order.
+    pub replace: Vec<RawReplacement>,
+    /// For kind = "files": the kinds of comments by which a test says what it prints.
+    pub comment: Vec<RawComment>,
     /// Regular expressions that standard output must match.
     pub stdout: OneOrMany,
     /// Regular expressions that standard output must not match.
@@ -215,6 +281,8 @@ pub enum RawCompare {
     Lines,
     /// Byte by byte.
     Exact,
+    /// The file has `CHECK` lines, as for LLVM's FileCheck.
+    Filecheck,
 }
 
 /// Which stream is compared.
@@ -227,6 +295,8 @@ pub enum RawStream {
     Stdout,
     /// Standard error.
     Stderr,
+    /// Both, in the order in which the test writes them.
+    Both,
 }
 
 /// What happens if a test leaves processes behind.

@@ -13,7 +13,7 @@ use super::binary::BinarySuite;
 use super::config::{Config, CustomKind, SUITE_HOLES, parse_command};
 use super::find;
 use super::find::stem;
-use super::suite::CustomSuite;
+use super::suite::{CustomSuite, TestCommand, TestProgram};
 use super::template::{Hole, SuitePlaces, Template, no_value_message};
 use crate::expectations::table::OneOrMany;
 use crate::expectations::{EntryFile, Naming, Reading, StatusFile, Syntax, Vocabulary, table};
@@ -202,12 +202,16 @@ pub fn is_suite(dir: &Path, _name: &str) -> bool {
 /// The file that makes a directory a custom suite.
 pub const FILE: &str = "suite.toml";
 
-/// Returns whether a directory has a [`FILE`]. One that cannot be seen counts too, as does one that is not a readable
-/// file: reading it will report the error.
+/// Returns whether a directory has a [`FILE`], in the sense of [`is_there`].
 pub fn has_file(dir: &Path) -> bool {
+    is_there(&dir.join(FILE))
+}
+
+/// Returns whether a file exists. One that cannot be seen counts too, as does one that is not a readable file: reading it
+/// will report the error.
+pub fn is_there(file: &Path) -> bool {
     let absent = [ErrorKind::NotFound, ErrorKind::NotADirectory];
-    dir.join(FILE)
-        .symlink_metadata()
+    file.symlink_metadata()
         .err()
         .is_none_or(|error| !absent.contains(&error.kind()))
 }
@@ -310,14 +314,12 @@ impl CustomOpening<'_> {
                 Program::Builtin => None,
             };
         }
-        let (first, args) = config.command.clone().split_first();
-        let program = if first.varies_by_test() {
-            None
-        } else {
-            Some(self.program(&first, &places).map_err(no_value)?)
-        };
-        // A placeholder of the suite that has no value here has none for any test.
-        args.fill(&places).map_err(no_value)?;
+        let command = self.command(&config.command, &places).map_err(no_value)?;
+        let mut override_commands = Vec::new();
+        for table in &config.overrides {
+            let command = table.command.as_ref().map(|it| self.command(it, &places));
+            override_commands.push(command.transpose().map_err(no_value)?);
+        }
 
         let status = self.status()?;
         let naming = || Naming::Within(self.name.into());
@@ -380,7 +382,10 @@ impl CustomOpening<'_> {
             .chain(expect_file)
             .collect();
         // If the command passes the engine to another program, the engine is needed as well.
-        let engine = args.has(Hole::Shell).then(|| self.run.engine());
+        let mut commands = std::iter::once(&command).chain(override_commands.iter().flatten());
+        let engine = commands
+            .any(|it| it.args.has(Hole::Shell))
+            .then(|| self.run.engine());
         let suite = CustomSuite {
             probe: matches!(config.kind, CustomKind::GoogleTest { .. })
                 .then_some("--gtest_list_tests"),
@@ -392,8 +397,8 @@ impl CustomOpening<'_> {
                 },
                 ..VariantChoice::default()
             },
-            program_of_test: program.is_none().then_some(first),
-            program: program.unwrap_or(Program::Builtin),
+            command,
+            override_commands,
             engine,
             setup,
             setups,
@@ -404,8 +409,11 @@ impl CustomOpening<'_> {
             test_dir,
             config,
             places,
-            args,
         };
+        if let Some(unused) = suite.unused_override() {
+            let problem = Problem::new(unused.at, "this table matches the file of no test");
+            return Err(problem.located(shown(self.root, &file), &text).into());
+        }
         Ok(Opened {
             suite: Some(Box::new(Arc::new(suite))),
             status,
@@ -413,6 +421,22 @@ impl CustomOpening<'_> {
             warnings,
             ..Opened::default()
         })
+    }
+
+    /// Looks up the program of a command for tests.
+    ///
+    /// # Errors
+    /// A placeholder without a value.
+    fn command(&self, command: &Template, places: &SuitePlaces) -> Result<TestCommand, Hole> {
+        let (first, args) = command.clone().split_first();
+        // A placeholder of the suite that has no value here has none for any test.
+        args.fill(places)?;
+        let program = if first.varies_by_test() {
+            TestProgram::OfTest(first)
+        } else {
+            TestProgram::Shared(self.program(&first, places)?)
+        };
+        Ok(TestCommand { program, args })
     }
 
     /// Returns a setup command with its placeholders filled.

@@ -10,6 +10,7 @@ mod case;
 pub mod config;
 pub mod directives;
 mod find;
+pub mod golden;
 mod keys;
 mod loader;
 mod patterns;

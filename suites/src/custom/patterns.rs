@@ -1,6 +1,8 @@
 //! Patterns of files, as in `.gitignore`: `*` stays within a directory, `**` does not.
 
+use flotilla_judge::{matches_anything, pattern_problem};
 use globset::{Glob, GlobBuilder, GlobSet, GlobSetBuilder};
+use toml::Spanned;
 
 use crate::expectations::table::OneOrMany;
 use crate::syntax::python::Problem;
@@ -108,6 +110,21 @@ fn directories(text: &str) -> Vec<String> {
         }
     }
     found
+}
+
+/// Checks a regular expression.
+///
+/// # Errors
+/// It is invalid, or says nothing as it matches any text.
+pub fn expression(pattern: &Spanned<String>) -> Result<String, Problem> {
+    let message = match pattern_problem(pattern.get_ref()) {
+        Some(why) => format!("invalid regular expression: {why}"),
+        None if matches_anything(pattern.get_ref()) => {
+            "this pattern matches any text, even none".into()
+        }
+        None => return Ok(pattern.get_ref().clone()),
+    };
+    Err(Problem::new(pattern.span().start, message))
 }
 
 #[cfg(test)]

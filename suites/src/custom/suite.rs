@@ -4,9 +4,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_messages::{Arg, Program, SetupCommand};
+use flotilla_os::PathExt;
 
 use super::case::CustomPrepared;
-use super::config::Config;
+use super::config::{Config, Override};
 use super::find::CustomTest;
 use super::template::{SuitePlaces, Template, Values};
 use crate::files::select::NameFilter;
@@ -30,12 +31,10 @@ pub struct CustomSuite {
     pub test_dir: Place,
     /// The tests; a [`TestKey`] is an index into them.
     pub listed: Vec<CustomTest>,
-    /// The words of the command after the program.
-    pub args: Template,
-    /// The program that runs the tests, unless each test has its own.
-    pub program: Program,
-    /// The program, if each test has its own: it is the test's file, or lies beside it.
-    pub program_of_test: Option<Template>,
+    /// The command of the tests.
+    pub command: TestCommand,
+    /// The command of each of the [overrides](Config::overrides) that has one.
+    pub override_commands: Vec<Option<TestCommand>>,
     /// The engine, if the program runs it.
     pub engine: Option<Program>,
     /// The argument with which the program shows on another machine that it runs, if there is one.
@@ -52,10 +51,53 @@ pub struct CustomSuite {
     pub has_directory: bool,
 }
 
+/// A command that runs tests, with its program looked up.
+#[derive(Debug)]
+pub struct TestCommand {
+    /// The program.
+    pub program: TestProgram,
+    /// The words after the program.
+    pub args: Template,
+}
+
+/// The program of a [`TestCommand`].
+#[derive(Debug)]
+pub enum TestProgram {
+    /// One program runs all tests.
+    Shared(Program),
+    /// Each test has its own: it is the test's file, or lies beside it.
+    OfTest(Template),
+}
+
 impl CustomSuite {
+    fn commands(&self) -> impl Iterator<Item = &TestCommand> {
+        std::iter::once(&self.command).chain(self.override_commands.iter().flatten())
+    }
+
     /// Returns the test with this key.
     pub fn test(&self, key: TestKey) -> Option<&CustomTest> {
         self.listed.get(usize::try_from(key.0).ok()?)
+    }
+
+    /// Returns whether an `[[override]]` table is about a test.
+    pub fn is_overridden(&self, test: &CustomTest, table: &Override) -> bool {
+        let Source::File(path) = &test.source else {
+            return false;
+        };
+        let inside = path.strip_prefix(self.test_dir.path()).ok();
+        inside
+            .and_then(Path::to_slashed)
+            .is_some_and(|it| table.files.is_match(&it))
+    }
+
+    /// Returns an `[[override]]` table that is about no test, if there is one.
+    pub fn unused_override(&self) -> Option<&Override> {
+        let is_used = |table| {
+            self.listed
+                .iter()
+                .any(|test| self.is_overridden(test, table))
+        };
+        self.config.overrides.iter().find(|table| !is_used(table))
     }
 
     /// Checks that the commands mean the same on another machine, as far as their words show.
@@ -71,7 +113,10 @@ impl CustomSuite {
             }
             _ => None,
         };
-        let filled = self.args.fill(&self.places).unwrap_or_default();
+        let filled = self
+            .commands()
+            .flat_map(|it| it.args.fill(&self.places).unwrap_or_default());
+        let filled = Vec::from_iter(filled);
         let of_setups = self.setups.iter().flat_map(|setup| &setup.args);
         filled
             .iter()
@@ -114,8 +159,16 @@ impl SuiteKind for Arc<CustomSuite> {
     }
 
     fn programs(&self) -> Vec<&Program> {
-        let common = self.program_of_test.is_none().then_some(&self.program);
-        common.into_iter().chain(&self.engine).collect()
+        let mut programs = Vec::new();
+        for command in self.commands() {
+            if let TestProgram::Shared(program) = &command.program
+                && !programs.contains(&program)
+            {
+                programs.push(program);
+            }
+        }
+        programs.extend(&self.engine);
+        programs
     }
 
     fn keeps_lang(&self) -> bool {
@@ -197,7 +250,9 @@ impl SuiteKind for Arc<CustomSuite> {
                 .map(engine)
                 .collect(),
             // If each test has its own program, tests may be native programs.
-            native: self.program_of_test.is_some(),
+            native: self
+                .commands()
+                .any(|it| matches!(it.program, TestProgram::OfTest(_))),
             rest: self.has_directory,
         })
     }

@@ -199,17 +199,15 @@ impl NodePrepared {
             _ => (class == SuiteClass::WasmAllocation).then_some(5 << 30),
         };
         let has_core_files = System::HOST != System::Windows;
-        let input = || {
-            Some(self.beside("in"))
-                .filter(|(path, _)| path.exists())
-                .map(|(_, arg)| arg)
-        };
+        let (mut streams, mut input) = (Streams::Files, None);
+        if class == SuiteClass::Terminal {
+            let (path, file) = self.beside("in");
+            streams = Streams::Terminal;
+            input = path.exists().then_some(file);
+        }
         ProcessSetup {
-            streams: if class == SuiteClass::Terminal {
-                Streams::Terminal { input: input() }
-            } else {
-                Streams::Files
-            },
+            streams,
+            input,
             address_space,
             no_core: has_core_files && (class == SuiteClass::Abort || address_space.is_some()),
             ..plain_process(suite)
@@ -244,6 +242,8 @@ fn plain_process(suite: &NodeSuite) -> ProcessSetup {
         ("NODE_TEST_DIR", Supplied::Directory),
     ];
     ProcessSetup {
+        input: None,
+        fresh_dir: false,
         streams: Streams::Files,
         address_space: None,
         no_core: false,
@@ -376,10 +376,11 @@ pub fn follow(
         .then(|| Arg::below(root, &file.with_extension("in")));
     let process = ProcessSetup {
         streams: if terminal {
-            Streams::Terminal { input }
+            Streams::Terminal
         } else {
             Streams::Files
         },
+        input,
         address_space: own.facts.get("address space").and_then(Value::as_u64),
         no_core: own.has("ban on core files"),
         ..plain_process(suite)

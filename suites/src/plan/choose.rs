@@ -103,6 +103,16 @@ impl<'a> SelectionContext<'a> {
         if is_all && recalled.is_empty() {
             self.check_all()?;
             ignored = self.nested_suites(&directories, &known);
+            for name in ["test", "tests"] {
+                let dir = self.run.root().join(name);
+                if self.test_root.parent() == dir.parent() && dir.join(SUITE_FILE).exists() {
+                    let others = self.run.relative(self.test_root);
+                    ignored.push(format!(
+                        "{name}/{SUITE_FILE} is ignored, because there are suites below {}",
+                        others.display()
+                    ));
+                }
+            }
             let other = self.run.root().join("tests");
             if self.test_root == self.run.root().join("test")
                 && any_suite(&other, |dir, _| dir.join(SUITE_FILE).exists())
@@ -420,7 +430,16 @@ impl<'a> SelectionContext<'a> {
             }
         };
         let entries = self.run.root().list(test_root).map_err(cannot)?;
-        entries.map(|entry| entry.map_err(cannot)).collect()
+        let mut entries: Vec<_> = entries.collect::<Result<_, _>>().map_err(cannot)?;
+        // The root has the project's sources and builds too, which nobody would take for suites.
+        if test_root == &**self.run.root() {
+            entries.retain(|it| {
+                self.kinds
+                    .loader(&it.path(), &it.file_name().to_string_lossy())
+                    .is_some()
+            });
+        }
+        Ok(entries)
     }
 
     /// Checks, for a run of all suites, that none of them is passed over because its name or directory cannot be used. A

@@ -145,13 +145,21 @@ pub fn find_root(start: &Path) -> Option<PathBuf> {
     start.ancestors().find(is_root).map(Path::to_path_buf)
 }
 
-/// Returns the name of a tree's directory of suites: `test`, unless that has no suite and `tests` has a custom one.
+/// Returns a tree's directory of suites, relative to its root: `test`, unless that has no suite and `tests` has a custom one.
+/// If neither has one, and either is itself a custom suite, it is the root.
 pub fn default_test_root(root: &Path) -> &'static str {
-    if any_suite(&root.join("tests"), custom::is_suite) && !any_suite(&root.join("test"), is_suite)
-    {
+    let is_itself_one = |name| custom::is_suite(&root.join(name), name);
+    let other = if any_suite(&root.join("tests"), custom::is_suite) {
         "tests"
+    } else if is_itself_one("test") || is_itself_one("tests") {
+        ""
     } else {
+        return "test";
+    };
+    if any_suite(&root.join("test"), is_suite) {
         "test"
+    } else {
+        other
     }
 }
 

@@ -173,22 +173,9 @@ pub(super) fn wire_size(case: &TestCase) -> usize {
         .chain(&case.unset_env)
         .map(String::len);
     let patterns = match &case.judge {
-        Judge::Checks(Checks {
-            stdout,
-            stderr,
-            skip,
-            ..
-        }) => vec![
-            &stdout.required,
-            &stdout.forbidden,
-            &stderr.required,
-            &stderr.forbidden,
-            &skip.stdout,
-            &skip.stderr,
-        ],
+        Judge::Checks(checks) => texts_of(checks).map(String::len).collect(),
         _ => Vec::new(),
     };
-    let patterns = patterns.into_iter().flatten().map(String::len);
     let env = case
         .env
         .iter()
@@ -198,11 +185,10 @@ pub(super) fn wire_size(case: &TestCase) -> usize {
         .iter()
         .flat_map(|process| &process.supplied)
         .map(|(name, _)| name.len());
-    let input = process.and_then(|process| process.input());
     let args = case
         .all_args()
         .chain(&case.expected_file)
-        .chain(input)
+        .chain(case.input())
         .map(arg)
         .chain(supplied);
     let part = |part: &Part| match part {
@@ -228,4 +214,26 @@ pub(super) fn wire_size(case: &TestCase) -> usize {
             .chain(env)
             .map(|text| text + AROUND)
             .sum::<usize>()
+}
+
+/// Returns the patterns and the expected texts of a custom suite's test.
+fn texts_of(checks: &Checks) -> impl Iterator<Item = &String> {
+    let patterns = [
+        &checks.stdout.required,
+        &checks.stdout.forbidden,
+        &checks.stderr.required,
+        &checks.stderr.forbidden,
+        &checks.skip.stdout,
+        &checks.skip.stderr,
+    ];
+    let replacements = checks
+        .replacements
+        .iter()
+        .flat_map(|it| [&it.pattern, &it.with]);
+    let inline = checks.inline.stdout.iter().chain(&checks.inline.stderr);
+    patterns
+        .into_iter()
+        .flatten()
+        .chain(replacements)
+        .chain(inline)
 }

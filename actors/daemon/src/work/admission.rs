@@ -7,7 +7,7 @@ use std::sync::Arc;
 use flotilla_execution::environment::is_passed_on;
 use flotilla_messages::packet::{Engine, Native, PacketError, SignedPacket, WorkPacket};
 use flotilla_messages::untrusted::{NAME, SHORT, untrusted_text};
-use flotilla_messages::{Arg, Fingerprint, Part, ProcessSetup, Program, TestCase};
+use flotilla_messages::{Arg, Fingerprint, Part, Program, TestCase};
 use flotilla_store::engine::{Machine, runs_here};
 
 /// The values that a packet is checked against.
@@ -146,7 +146,7 @@ pub fn confined(case: &TestCase) -> Result<(), AdmissionError> {
         file_below("the expected output", file)?;
     }
     let process = case.process.as_deref();
-    if let Some(file) = process.and_then(ProcessSetup::input) {
+    if let Some(file) = case.input() {
         file_below("the input", file)?;
     }
     for recipe in case.all_recipes() {

@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use flotilla_judge::{Judging, has_native_stack};
+use flotilla_judge::{Judging, RegexCache, has_native_stack};
 use flotilla_messages::port::work::JudgedRun;
 use flotilla_messages::{
     Comparison, Judgement, Memory, Outcome, Output, Recipe, SetupCommand, Stacks, Streams,
@@ -61,6 +61,7 @@ pub(super) struct Attempt<'a> {
     pub(super) switch: &'a StopSwitch,
     pub(super) worker: &'a mut Worker,
     pub(super) scratch_dir: &'a mut ScratchDir,
+    pub(super) regexes: &'a RegexCache,
     /// Gets the lock of a serial test, which must outlive the attempt and the test's orphans.
     pub(super) serial_lock: &'a mut Option<SerialLock>,
     /// Is called once, just before the first process of the test starts.
@@ -200,7 +201,7 @@ impl<'a> Attempt<'a> {
         if let Some(client) = &setup.client {
             client.rewrite(&mut output);
         }
-        let judgement = Judging::new(&case.judge, None).judge(&output)?;
+        let judgement = Judging::new(&case.judge, None).judge(&output, self.regexes)?;
         (judgement.outcome == Outcome::Pass).then_some((output, judgement))
     }
 
@@ -437,6 +438,7 @@ impl<'a> Attempt<'a> {
         let mut worker = Worker::new()?.unviewed();
         let ran = until_judged(
             setup,
+            self.regexes,
             case,
             expected,
             limits(case, setup),
@@ -516,6 +518,7 @@ impl<'a> Attempt<'a> {
         limits: Limits,
     ) -> Result<Ran, ProcessError> {
         let setup = self.setup();
+        let regexes = self.regexes;
         if can_fork(case, launch.argv, &setup.builtin) {
             let server_argv: Vec<OsString> = [&setup.builtin[..], &[FORK_SERVER.into()]].concat();
             let server_launch = Launch {
@@ -532,7 +535,7 @@ impl<'a> Attempt<'a> {
                         .run_forked(server, args, limits, long, self.switch, launch.inspector)
                         .ok_or(())
                 };
-                until_judged(setup, case, expected, limits, once).ok()
+                until_judged(setup, regexes, case, expected, limits, once).ok()
             };
             let servers = &self.control.servers;
             let forked = servers.with(
@@ -546,10 +549,17 @@ impl<'a> Attempt<'a> {
                 return Ok(forked.flatten());
             }
         }
-        until_judged(setup, case, expected, limits, &mut |limits, long| {
-            self.worker
-                .run(&setup.launcher, launch, limits, long, self.switch)
-        })
+        until_judged(
+            setup,
+            regexes,
+            case,
+            expected,
+            limits,
+            &mut |limits, long| {
+                self.worker
+                    .run(&setup.launcher, launch, limits, long, self.switch)
+            },
+        )
     }
 
     /// Puts the file of a test together, if it has a recipe, and returns its path.
@@ -637,8 +647,7 @@ fn can_debug(case: &TestCase, output: &Output) -> bool {
     let signal = output.exit.signal_name().unwrap_or_default();
     // The debugger has no terminal to give to a test that needs one.
     let process = case.process.as_ref();
-    let needs_terminal =
-        process.is_some_and(|process| matches!(process.streams, Streams::Terminal { .. }));
+    let needs_terminal = process.is_some_and(|process| process.streams == Streams::Terminal);
     CRASH_SIGNALS.contains(&signal)
         && !output.timed_out
         && !needs_terminal
@@ -662,6 +671,7 @@ fn limits(case: &TestCase, setup: &Setup) -> Limits {
 /// predictable builds run several times. Returns the last output, with the time and memory of all.
 fn until_judged<E>(
     setup: &Setup,
+    regexes: &RegexCache,
     case: &TestCase,
     expected: Option<&[u8]>,
     limits: Limits,
@@ -704,7 +714,7 @@ fn until_judged<E>(
             outcome: Outcome::Fail,
             why: Some(why),
         });
-        if let Some(judgement) = suspended.or_else(|| judging.judge(&output)) {
+        if let Some(judgement) = suspended.or_else(|| judging.judge(&output, regexes)) {
             return Ok(Some((output, judgement)));
         }
     }

@@ -70,7 +70,10 @@ pub fn debug(
         }
     }
     let argv = case.argv(launcher.root(), builtin, compiled.as_deref());
-    let launch = Launch::plain(&argv, &case.env, &case.unset_env, &marker);
+    let mut launch = Launch::plain(&argv, &case.env, &case.unset_env, &marker);
+    if case.process.as_ref().is_some_and(|it| it.fresh_dir) {
+        launch.dir = Some(scratch_dir.fresh()?);
+    }
     let mut command = launcher.command(launch)?;
     share_terminal(&mut command);
     let mut child = command

@@ -193,7 +193,10 @@ fn difference(
     if judgement.outcome == Outcome::Crash {
         return None;
     }
-    let file = case.expected_file.as_ref()?.relative();
+    let file = match &case.expected_file {
+        Some(file) => file.relative(),
+        None => "<comments of the test>".into(),
+    };
     flotilla_judge::difference(&case.judge, output, expected, &file)
 }
 

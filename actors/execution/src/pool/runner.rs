@@ -6,6 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use actix::{Actor, Handler, Message, SyncContext};
+use flotilla_judge::RegexCache;
 use flotilla_messages::Recipe;
 use flotilla_messages::TestCase;
 use flotilla_os::process::Worker;
@@ -39,6 +40,7 @@ pub struct ProcessRunner {
 struct Tools {
     worker: Worker,
     scratch_dir: ScratchDir,
+    regexes: RegexCache,
     /// See [`Attempt::warm_crash`].
     warm_crash: Option<String>,
     /// See [`Attempt::warm_tests`].
@@ -137,6 +139,7 @@ impl ProcessRunner {
                 switch,
                 worker: &mut tools.worker,
                 scratch_dir: &mut tools.scratch_dir,
+                regexes: &tools.regexes,
                 warm_crash: &mut tools.warm_crash,
                 warm_tests: &mut tools.warm_tests,
                 serial_lock: &mut serial_lock,
@@ -173,6 +176,7 @@ impl ProcessRunner {
             None => Tools {
                 worker: Worker::new()?.measuring(setup.exec.memory),
                 scratch_dir: ScratchDir::new(&setup.scratch, self.slot),
+                regexes: RegexCache::default(),
                 warm_crash: None,
                 warm_tests: Vec::new(),
             },

@@ -96,6 +96,18 @@ impl ScratchDir {
         }
     }
 
+    /// As [`Self::for_test`], but the directory is new, also for a further run of the same test.
+    pub(super) fn fresh(&mut self) -> Result<&Path, ScratchError> {
+        let path = self.scratch.join(self.slot.to_string());
+        scratch::remove(&path);
+        // What an earlier test has left could decide the verdict of this one.
+        if path.symlink_metadata().is_ok() {
+            let source = io::ErrorKind::DirectoryNotEmpty.into();
+            return Err(ScratchError::Write { path, source });
+        }
+        self.for_test()
+    }
+
     /// Returns a path for this purpose, at which no other thread creates a file.
     pub(super) fn own_file(&self, purpose: &str) -> Result<PathBuf, ScratchError> {
         let path = self.scratch.join(format!("{purpose}-{}", self.slot));
@@ -107,12 +119,11 @@ impl ScratchDir {
 
     /// Removes what a test has left in the directory that it was given.
     pub(super) fn clear(&mut self) {
-        if let Some(dir) = self
-            .given
-            .take()
-            .filter(|dir| fs::read_dir(dir).is_ok_and(|mut it| it.next().is_some()))
+        let is_empty = |dir| fs::read_dir(dir).is_ok_and(|mut it| it.next().is_none());
+        if let Some(dir) = &self.given.take()
+            && !is_empty(dir)
         {
-            scratch::remove(&dir);
+            scratch::remove(dir);
         }
     }
 

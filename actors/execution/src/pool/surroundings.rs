@@ -22,10 +22,15 @@ pub(super) struct Surroundings {
     /// The value by which the processes of the lease are recognized.
     marker: String,
     steps: Vec<PrepareStep>,
+    streams: Streams,
     /// Where files for its output are created, if it gets files.
-    output_file: Option<PathBuf>,
+    output_file: PathBuf,
     /// What is typed, if it gets a terminal.
-    input: Option<Vec<u8>>,
+    typed: Vec<u8>,
+    /// Its standard input, if it gets no terminal.
+    input: Option<PathBuf>,
+    /// Its working directory, if that is not the root.
+    dir: Option<PathBuf>,
 }
 
 impl Surroundings {
@@ -52,8 +57,11 @@ impl Surroundings {
             lease,
             marker: setup.run.value(lease),
             steps,
-            output_file: None,
+            streams: Streams::Pipes,
+            output_file: PathBuf::new(),
+            typed: Vec::new(),
             input: None,
+            dir: None,
         };
         let Some(process) = case.process.as_deref() else {
             return Ok(new);
@@ -68,17 +76,19 @@ impl Surroundings {
             };
             new.env.insert(name.clone(), value);
         }
-        match &process.streams {
-            Streams::Pipes => {}
-            Streams::Files => new.output_file = Some(scratch_dir.own_file("output")?),
-            Streams::Terminal { input: None } => new.input = Some(Vec::new()),
-            Streams::Terminal { input: Some(file) } => {
-                let path = PathBuf::from(file.resolve(root));
-                new.input = Some(
-                    read_tree_file(root, &path)
-                        .map_err(|source| ScratchError::Read { path, source })?,
-                );
-            }
+        if process.fresh_dir {
+            new.dir = Some(scratch_dir.fresh()?.to_owned());
+        }
+        new.streams = process.streams;
+        new.input = case.input().map(|file| file.resolve(root).into());
+        if process.streams == Streams::Files {
+            new.output_file = scratch_dir.own_file("output")?;
+        }
+        if process.streams == Streams::Terminal
+            && let Some(path) = new.input.take()
+        {
+            new.typed = read_tree_file(root, &path)
+                .map_err(|source| ScratchError::Read { path, source })?;
         }
         Ok(new)
     }
@@ -89,11 +99,8 @@ impl Surroundings {
         &self,
         ran: Option<(Output, T)>,
     ) -> Result<Option<(Output, T)>, ProcessError> {
-        if let Some(dir) = self
-            .output_file
-            .as_deref()
-            .and_then(Path::parent)
-            .filter(|dir| is_disk_full(dir))
+        if let Some(dir) = self.output_file.parent()
+            && is_disk_full(dir)
         {
             return Err(ProcessError::Prepare(format!(
                 "no space is left for its output in {}",
@@ -135,15 +142,18 @@ impl Surroundings {
         Launch {
             orphans: setup.orphans.as_ref().map(|orphans| (orphans, self.lease)),
             wiring: self.wiring(),
+            input: self.input.as_deref(),
+            dir: self.dir.as_deref(),
             ..Launch::plain(argv, &self.env, &case.unset_env, &self.marker)
         }
     }
 
     fn wiring(&self) -> Wiring<'_> {
-        match (&self.input, &self.output_file) {
-            (Some(input), _) => Wiring::Terminal(input),
-            (None, Some(path)) => Wiring::Files(path),
-            (None, None) => Wiring::Pipes,
+        match self.streams {
+            Streams::Pipes => Wiring::Pipes,
+            Streams::OnePipe => Wiring::OnePipe,
+            Streams::Files => Wiring::Files(&self.output_file),
+            Streams::Terminal => Wiring::Terminal(&self.typed),
         }
     }
 }
@@ -154,7 +164,7 @@ fn preparation_steps(
     umask: Option<u32>,
 ) -> impl Iterator<Item = PrepareStep> {
     let steps = [
-        matches!(process.streams, Streams::Terminal { .. }).then_some(PrepareStep::Terminal),
+        (process.streams == Streams::Terminal).then_some(PrepareStep::Terminal),
         process.no_core.then_some(PrepareStep::NoCore),
         process
             .umask

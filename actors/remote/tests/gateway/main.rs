@@ -352,6 +352,8 @@ async fn made_files_setup_commands_and_terminals_work() {
     let with = |streams, text| TestCase {
         process: Some(Box::new(ProcessSetup {
             streams,
+            input: Some(Arg::Path("t/small".into())),
+            fresh_dir: true,
             umask: Some(0o27),
             ..Default::default()
         })),
@@ -362,13 +364,15 @@ async fn made_files_setup_commands_and_terminals_work() {
             .await,
         "0027\n"
     );
-    let terminal = Streams::Terminal {
-        input: Some(Arg::Path("t/small".into())),
-    };
+    let merged = with(Streams::OnePipe, "read word; ls -A; echo $word >&2");
+    assert_eq!(site.stdout(merged).await, "typed\n");
     assert!(
-        site.stdout(with(terminal, "read word </dev/tty; echo \"<$word>\""))
-            .await
-            .contains("<typed>")
+        site.stdout(with(
+            Streams::Terminal,
+            "read word </dev/tty; echo \"<$word>\""
+        ))
+        .await
+        .contains("<typed>")
     );
 }
 

@@ -10,10 +10,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use flotilla_judge::{judge, node};
+use flotilla_judge::{judge, node, replace};
 use flotilla_messages::{
-    Arg, Event, EventKind, Judge, NodeJudge, NodeTemplate, Outcome, Output, Reporter, RunEnd,
-    Stream, TestCase, TestReport,
+    Arg, CompareBy, Event, EventKind, Judge, NodeJudge, NodeTemplate, Outcome, Output, Reporter,
+    RunEnd, Stream, TestCase, TestReport,
 };
 use flotilla_os::{Access, Destination, PathExt, ReadRoot, WriteRoot};
 
@@ -241,10 +241,13 @@ fn update(case: &TestCase, output: &Output, outcome: Outcome, old: &[u8], root: 
         | Judge::Node(NodeJudge {
             template: Some(_), ..
         }) => &output.stdout,
-        Judge::Checks(checks) => match checks.compare.map(|compare| compare.stream) {
-            Some(Stream::Stdout) => &output.stdout,
-            Some(Stream::Stderr) => &output.stderr,
+        Judge::Checks(checks) => match checks.compare {
             None => return Update::None,
+            Some(compare) if compare.by == CompareBy::FileCheck => {
+                return Update::Left("its CHECK lines are written by hand".into());
+            }
+            Some(compare) if compare.stream == Stream::Stderr => &output.stderr,
+            Some(_) => &output.stdout,
         },
         _ => return Update::None,
     };
@@ -271,7 +274,11 @@ fn update(case: &TestCase, output: &Output, outcome: Outcome, old: &[u8], root: 
         Judge::Lines { comments: true, .. } => (head(old) + &lines(output)).into_bytes(),
         Judge::Lines { .. } => lines(output).into_bytes(),
         // The user's own files are compared as bytes.
-        _ => stream.bytes.clone(),
+        Judge::Checks(checks) => match replace(&checks.replacements, &stream.bytes) {
+            Ok(replaced) => replaced.into_owned(),
+            Err(error) => return Update::Left(error.to_string()),
+        },
+        _ => return Update::None,
     };
     checked(case, output, old, new)
 }
@@ -525,11 +532,13 @@ mod tests {
 
     fn own(stream: Stream) -> TestCase {
         case(Judge::Checks(Checks {
+            inline: Default::default(),
+            replacements: Vec::new(),
             crashes: CrashRule::Strict,
             exit: ExitRule::Code(0),
             compare: Some(Compare {
                 stream,
-                by_line: true,
+                by: CompareBy::Lines,
             }),
             stdout: Patterns::default(),
             stderr: Patterns {

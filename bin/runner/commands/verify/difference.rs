@@ -262,11 +262,8 @@ impl<'a> Conditions<'a> {
         facts.push(("inverted outcome", json!(is_inverted)));
         if let Some(process) = &case.process {
             facts.extend([
-                (
-                    "terminal",
-                    json!(matches!(process.streams, Streams::Terminal { .. })),
-                ),
-                ("input", json!(process.input().is_some())),
+                ("terminal", json!(process.streams == Streams::Terminal)),
+                ("input", json!(case.input().is_some())),
                 ("address space", json!(process.address_space)),
                 ("ban on core files", json!(process.no_core)),
             ]);

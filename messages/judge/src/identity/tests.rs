@@ -3,7 +3,9 @@
 use std::path::Path;
 
 use flotilla_messages::Likeness::{self, Different, Same, Unknown};
-use flotilla_messages::{Arg, Checks, Compare, CrashRule, ExitRule, Patterns, SkipRule, Stacks};
+use flotilla_messages::{
+    Arg, Checks, Compare, CompareBy, CrashRule, ExitRule, Patterns, SkipRule, Stacks,
+};
 use proptest::prelude::*;
 
 use super::*;
@@ -260,11 +262,13 @@ fn a_golden_test_is_known_by_all_that_differs_from_its_file() {
     let mut case = TestCase::for_tests("a");
     case.expected_file = Some(Arg::Path("test/a.out".into()));
     case.judge = Judge::Checks(Checks {
+        inline: Default::default(),
+        replacements: Vec::new(),
         crashes: CrashRule::Strict,
         exit: ExitRule::Code(0),
         compare: Some(Compare {
             stream: Stream::Stdout,
-            by_line: true,
+            by: CompareBy::Lines,
         }),
         stdout: Patterns::default(),
         stderr: Patterns::default(),

@@ -2,8 +2,8 @@
 
 use flotilla_messages::judge::{HarnessReport, PhaseSigns};
 use flotilla_messages::{
-    Captured, Checks, Compare, CrashRule, ExitRule, Judge, Negative, Patterns, Phase, SkipRule,
-    Stream, TemplateRules, Uncaught,
+    Captured, Checks, Compare, CompareBy, CrashRule, ExitRule, Judge, Negative, Patterns, Phase,
+    SkipRule, Stream, TemplateRules, Uncaught,
 };
 use proptest::prelude::*;
 
@@ -83,7 +83,11 @@ fn checks() -> impl Strategy<Value = Judge> {
         };
         compare.map(|(stderr, by_line)| Compare {
             stream: stream(stderr),
-            by_line,
+            by: if by_line {
+                CompareBy::Lines
+            } else {
+                CompareBy::Bytes
+            },
         })
     });
     let error = prop::option::of(Just("SyntaxError".to_owned()));
@@ -95,6 +99,8 @@ fn checks() -> impl Strategy<Value = Judge> {
     (exit, compare, patterns(), patterns(), error, skip).prop_map(
         |(exit, compare, stdout, stderr, error, skip)| {
             Judge::Checks(Checks {
+                inline: Default::default(),
+                replacements: Vec::new(),
                 crashes: CrashRule::Strict,
                 exit,
                 compare,
@@ -227,7 +233,7 @@ proptest! {
         let mut judging = Judging::new(&judge_, Some(&expected));
         let stdout = pass(&mut judging.stdout, &stdout, &lengths);
         let stderr = pass(&mut judging.stderr, &stderr, &lengths);
-        prop_assert_eq!(judging.judge(&ended(code, stdout, stderr)), Some(kept));
+        prop_assert_eq!(judging.judge(&ended(code, stdout, stderr), &RegexCache::default()), Some(kept));
     }
 }
 
@@ -239,6 +245,8 @@ fn stdout_checks(required: &str, forbidden: &str) -> Judge {
             .collect()
     };
     Judge::Checks(Checks {
+        inline: Default::default(),
+        replacements: Vec::new(),
         crashes: CrashRule::Strict,
         exit: ExitRule::Any,
         compare: None,
@@ -259,7 +267,10 @@ fn why(judge: &Judge, expected: &[u8], stdout: &[u8]) -> Option<String> {
     let mut judging = Judging::new(judge, Some(expected));
     let stdout = pass(&mut judging.stdout, stdout, &[1 << 20]);
     judging
-        .judge(&ended(0, stdout, Captured::default()))
+        .judge(
+            &ended(0, stdout, Captured::default()),
+            &RegexCache::default(),
+        )
         .unwrap()
         .why
 }
@@ -323,7 +334,11 @@ fn a_long_output_equals_its_expected_file() {
         let judge = Judge::Checks(Checks {
             compare: Some(Compare {
                 stream: Stream::Stdout,
-                by_line,
+                by: if by_line {
+                    CompareBy::Lines
+                } else {
+                    CompareBy::Bytes
+                },
             }),
             ..checks
         });

@@ -1,13 +1,16 @@
 //! From an output to a judgement: what all judges do, and the choice between them.
 
 use flotilla_messages::judge::{
-    Compare, END_MARK, HARNESS_LOADED, HarnessReport, Judge, Judgement, NodeJudge, Stream,
+    Checks, END_MARK, HARNESS_LOADED, HarnessReport, Judge, Judgement, NodeJudge, Stream,
 };
 use flotilla_messages::{Exit, Outcome, Output};
 
 use crate::allocations::Allocations;
 use crate::checks::{self};
+use crate::golden::Golden;
 use crate::printed::{Printed, TooLong, Watcher, line_reader};
+use crate::regexes::RegexCache;
+use crate::test262::HostPatterns;
 use crate::text::quoted;
 use crate::{crash, exception, filecheck, grokdump, node, template, test262};
 
@@ -70,7 +73,7 @@ impl<'a> Judging<'a> {
     }
 
     /// Judges a run that has ended. `None` if the test must run again ([`Judge::Allocations`]).
-    pub fn judge(&mut self, output: &Output) -> Option<Judgement> {
+    pub fn judge(&mut self, output: &Output, regexes: &RegexCache) -> Option<Judgement> {
         let watched =
             |stream: &mut LongStream<'_>| stream.watcher.take().map(|watcher| watcher.finish());
         let stdout = Printed::new(&output.stdout, watched(&mut self.stdout));
@@ -79,7 +82,7 @@ impl<'a> Judging<'a> {
             let hash = || judge_lines(self.judge, self.expected, Stream::Stdout, &stdout);
             return self.allocations.next(output, hash);
         }
-        let judgement = self.judge_streams(output, &stdout, &stderr);
+        let judgement = self.judge_streams(output, &stdout, &stderr, regexes);
         // An output that cannot be judged fails even a test that must fail.
         Some(judgement.unwrap_or_else(|too_long| because(Outcome::Fail, too_long.to_string())))
     }
@@ -89,6 +92,7 @@ impl<'a> Judging<'a> {
         output: &'t Output,
         stdout: &Printed<'t>,
         stderr: &Printed<'t>,
+        regexes: &RegexCache,
     ) -> Result<Judgement, TooLong> {
         // The order matters. A crash or a timeout stands whatever was printed, and even in a test that must fail. A test
         // that skips itself has not printed what it should, so it is not asked for that.
@@ -103,14 +107,14 @@ impl<'a> Judging<'a> {
             return Ok(because(Outcome::Timeout, "exceeded the time limit"));
         }
         let skip_reason = match self.judge {
-            Judge::Checks(checks) => checks::skip_reason(output, stdout, stderr, checks)?,
+            Judge::Checks(checks) => checks::skip_reason(output, stdout, stderr, checks, regexes)?,
             Judge::Node(node) => node::skip_reason(node, output.exit, stdout),
             _ => None,
         };
         if let Some(reason) = skip_reason {
             return Ok(because(Outcome::Skip, reason));
         }
-        let failure = failure(self.judge, self.expected, output, stdout, stderr)?;
+        let failure = failure(self.judge, self.expected, output, stdout, stderr, regexes)?;
         Ok(match (failure, must_fail(self.judge)) {
             (None, None) | (Some(_), Some(_)) => PASS,
             (Some(why), None) => because(Outcome::Fail, why),
@@ -149,7 +153,9 @@ fn must_fail(judge: &Judge) -> Option<&'static str> {
 /// Judges one output. `expected` has the bytes of the expected file, for judges that compare.
 pub fn judge(judge: &Judge, output: &Output, expected: Option<&[u8]>) -> Judgement {
     // Predictable builds would need a second output to compare with.
-    Judging::new(judge, expected).judge(output).unwrap_or(PASS)
+    Judging::new(judge, expected)
+        .judge(output, &RegexCache::default())
+        .unwrap_or(PASS)
 }
 
 /// Removes what was printed for the judge alone from an output that has been judged.
@@ -175,10 +181,10 @@ fn failure<'t>(
     output: &'t Output,
     stdout: &Printed<'t>,
     stderr: &Printed<'t>,
+    regexes: &RegexCache,
 ) -> Result<Option<String>, TooLong> {
     let exit = output.exit;
-    let lines = |stream, printed| judge_lines(judge, expected, stream, printed);
-    let stdout_lines = || lines(Stream::Stdout, stdout);
+    let stdout_lines = || judge_lines(judge, expected, Stream::Stdout, stdout);
     match judge {
         Judge::ExitCode => Ok(exit_failure(exit)),
         Judge::ExitCodes(codes) => match exit {
@@ -226,14 +232,8 @@ fn failure<'t>(
             ..
         } => phrase_failure(exit, stdout, required, forbidden),
         Judge::Checks(checks) => {
-            let difference = || match checks.compare {
-                Some(Compare {
-                    stream: Stream::Stderr,
-                    ..
-                }) => lines(Stream::Stderr, stderr),
-                _ => stdout_lines(),
-            };
-            checks::failure(output, stdout, stderr, difference, checks)
+            let difference = || golden_failure(checks, expected, stdout, stderr);
+            checks::failure(output, stdout, stderr, difference, checks, regexes)
         }
         Judge::GrokDump => grokdump::failure(stdout, stdout_lines()?),
         Judge::PlausibleGrokDump => match stdout_lines()? {
@@ -252,14 +252,30 @@ fn failure<'t>(
                 true => test262::early_end(exit, stdout),
                 false => stdout_lines(),
             };
-            test262::failure(
-                exit, stdout, stderr, completion, negative, uncaught, *harness,
-            )
+            let host = HostPatterns { uncaught, regexes };
+            test262::failure(exit, stdout, stderr, completion, negative, host, *harness)
         }
         Judge::Node(node) => node::failure(node, output, stdout, expected),
         // Judged with the outputs of other runs.
         Judge::Allocations { .. } => Ok(None),
     }
+}
+
+/// How the first stream that is not as expected differs, if one does.
+fn golden_failure<'t>(
+    checks: &Checks,
+    expected: &[u8],
+    stdout: &Printed<'t>,
+    stderr: &Printed<'t>,
+) -> Result<Option<String>, TooLong> {
+    for (stream, printed) in [(Stream::Stdout, stdout), (Stream::Stderr, stderr)] {
+        if let Some(golden) = Golden::new(checks, expected, stream)
+            && let Some(why) = golden.failure(checks, printed)?
+        {
+            return Ok(Some(why));
+        }
+    }
+    Ok(None)
 }
 
 /// The result of judging the lines of a stream; `None` if the judge does not look at them or they are right.

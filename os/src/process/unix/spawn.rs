@@ -34,6 +34,7 @@ impl Launcher {
     /// a NUL in its words until std starts it.
     pub(super) fn name_in_place<'a>(&self, launch: Launch<'a>) -> Option<&'a OsStr> {
         let in_place = self.entered
+            && launch.dir.is_none()
             && !matches!(launch.wiring, Wiring::Terminal(_))
             && !launch
                 .argv
@@ -91,6 +92,7 @@ impl<'a> Starter<'a, '_> {
 pub(super) struct Spawner<'a> {
     command: Command,
     wiring: Wiring<'a>,
+    input: Option<File>,
     /// The command's first word, if it is started by [`spawn_in_place`].
     in_place: Option<&'a OsStr>,
     /// Only then; otherwise the command has them.
@@ -98,10 +100,16 @@ pub(super) struct Spawner<'a> {
 }
 
 impl<'a> Spawner<'a> {
-    pub(super) fn new(command: Command, wiring: Wiring<'a>, in_place: Option<&'a OsStr>) -> Self {
+    pub(super) fn new(
+        command: Command,
+        wiring: Wiring<'a>,
+        input: Option<File>,
+        in_place: Option<&'a OsStr>,
+    ) -> Self {
         Self {
             command,
             wiring,
+            input,
             in_place,
             write_ends: None,
         }
@@ -111,6 +119,10 @@ impl<'a> Spawner<'a> {
     fn connect(&mut self, null: &File) -> io::Result<[OutputSource; 2]> {
         let [(out, out_end), (err, err_end)] = match self.wiring {
             Wiring::Pipes => [pipe()?, pipe()?],
+            Wiring::OnePipe => {
+                let (out, end) = pipe()?;
+                [(out, end.try_clone()?), (OutputSource::Ended, end)]
+            }
             Wiring::Files(path) => [nameless_file(path)?, nameless_file(path)?],
             Wiring::Terminal(input) => {
                 let (ours, theirs) = terminal(input)?;
@@ -125,7 +137,7 @@ impl<'a> Spawner<'a> {
             self.write_ends = Some([out_end, err_end]);
         } else {
             self.command
-                .stdin(null.try_clone()?)
+                .stdin(self.input.as_ref().unwrap_or(null).try_clone()?)
                 .stdout(out_end)
                 .stderr(err_end);
         }
@@ -133,11 +145,12 @@ impl<'a> Spawner<'a> {
     }
 
     fn spawn(&mut self, null: &File) -> io::Result<Pid> {
+        let input = self.input.as_ref().unwrap_or(null);
         match self.in_place.zip(self.write_ends.as_ref()) {
             Some((name, [out, err])) => spawn_in_place(
                 &self.command,
                 name,
-                [null.as_fd(), out.as_fd(), err.as_fd()],
+                [input.as_fd(), out.as_fd(), err.as_fd()],
             ),
             None => self.command.spawn().map(|child| Pid::from_child(&child)),
         }

@@ -49,6 +49,8 @@ fn run_words(
             marker: "run.1",
             orphans: None,
             wiring: Wiring::Pipes,
+            input: None,
+            dir: None,
         },
         limits,
         [&mut |_| {}, &mut |_| {}],

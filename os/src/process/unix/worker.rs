@@ -84,7 +84,13 @@ impl Worker {
             .retain(|child| matches!(waitpid(Some(*child), WaitOptions::NOHANG), Ok(None)));
         let command = launcher.command(launch)?;
         let program = Path::new(command.get_program()).to_owned();
-        let mut spawner = Spawner::new(command, launch.wiring, launcher.name_in_place(launch));
+        let input = launcher.input(launch)?;
+        let mut spawner = Spawner::new(
+            command,
+            launch.wiring,
+            input,
+            launcher.name_in_place(launch),
+        );
         let mut command = Starter::Spawn(&mut spawner);
         let unusable = |source| ProcessError::Follow {
             program: program.clone(),
@@ -122,7 +128,9 @@ impl Worker {
                 self.lingering.push(child);
                 Ok(ended)
             }
-            Err(SuperviseError::Connect(source)) if !matches!(launch.wiring, Wiring::Pipes) => {
+            Err(SuperviseError::Connect(source))
+                if !matches!(launch.wiring, Wiring::Pipes | Wiring::OnePipe) =>
+            {
                 Err(ProcessError::Prepare(format!(
                     "cannot open a file or terminal for its output: {source}"
                 )))

@@ -1,7 +1,7 @@
 //! The loop that supervises one process. Windows cannot wait for pipes and a process at once, so threads wait for each
 //! and send [`News`] to the worker.
 
-use std::io::{self, Read};
+use std::io::{self, PipeReader, Read};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError, SyncSender};
@@ -63,7 +63,8 @@ impl Worker {
     ) -> Result<Ended, ProcessError> {
         let mut command = launcher.command(launch)?;
         let program = PathBuf::from(command.get_program());
-        let [out, err] = connect(&mut command, launch.wiring).map_err(|error| {
+        command.stdin(launcher.input(launch)?.map_or(Stdio::null(), Stdio::from));
+        let ([out, err], one_pipe) = connect(&mut command, launch.wiring).map_err(|error| {
             ProcessError::Prepare(format!(
                 "cannot open a file or terminal for its output: {error}"
             ))
@@ -74,13 +75,23 @@ impl Worker {
             Stream::new(err, limits.cap, long_err).live(live, PrintedTo::Stderr),
         ];
         let job = Job::spawn(&mut command).map_err(|source| launcher.explain(&program, source))?;
-        self.supervise(job, streams, limits, switch, launch.orphans.is_some())
-            .map_err(|source| ProcessError::Follow { program, source })
+        // The command holds write ends, with which a pipe would never end.
+        drop(command);
+        self.supervise(
+            job,
+            one_pipe,
+            streams,
+            limits,
+            switch,
+            launch.orphans.is_some(),
+        )
+        .map_err(|source| ProcessError::Follow { program, source })
     }
 
     fn supervise(
         &mut self,
         mut job: Job,
+        one_pipe: Option<PipeReader>,
         mut streams: [Stream<'_>; 2],
         limits: Limits,
         switch: &StopSwitch,
@@ -90,6 +101,9 @@ impl Worker {
         let begun = Instant::now();
         // With so little room, a test that prints much waits for its judge.
         let (sender, news) = mpsc::sync_channel(2);
+        if let Some(pipe) = one_pipe {
+            start_reading(pipe, 0, sender.clone())?;
+        }
         start_threads(&mut job, sender)?;
 
         let mut timed_out = false;
@@ -159,13 +173,20 @@ impl Worker {
     }
 }
 
-/// Sets the standard streams of a command, and returns those of its outputs that no thread has to read.
-fn connect(command: &mut Command, wiring: Wiring<'_>) -> io::Result<[OutputSource; 2]> {
-    command.stdin(Stdio::null());
+/// Sets the outputs of a command. Returns those that no thread has to read, and the pipe of [`Wiring::OnePipe`].
+fn connect(
+    command: &mut Command,
+    wiring: Wiring<'_>,
+) -> io::Result<([OutputSource; 2], Option<PipeReader>)> {
     match wiring {
         Wiring::Pipes => {
             command.stdout(Stdio::piped()).stderr(Stdio::piped());
-            Ok([OutputSource::Ended, OutputSource::Ended])
+            Ok(([OutputSource::Ended, OutputSource::Ended], None))
+        }
+        Wiring::OnePipe => {
+            let (reader, writer) = io::pipe()?;
+            command.stdout(writer.try_clone()?).stderr(writer);
+            Ok(([OutputSource::Ended, OutputSource::Ended], Some(reader)))
         }
         Wiring::Files(path) => {
             let dir = path.parent().unwrap_or(Path::new("."));
@@ -173,7 +194,10 @@ fn connect(command: &mut Command, wiring: Wiring<'_>) -> io::Result<[OutputSourc
             let err = NamedTempFile::new_in(dir)?;
             // The test gets handles of its own, whose positions our reads do not move.
             command.stdout(out.reopen()?).stderr(err.reopen()?);
-            Ok([out, err].map(|file| OutputSource::File(file.into_file())))
+            Ok((
+                [out, err].map(|file| OutputSource::File(file.into_file())),
+                None,
+            ))
         }
         Wiring::Terminal(_) => Err(io::Error::other("tests get no terminal on Windows")),
     }

@@ -1,0 +1,214 @@
+//! Compares a stream of a custom suite's test with its expected text, after the suite's replacements.
+
+use std::borrow::Cow;
+
+use flotilla_messages::{Captured, Checks, CompareBy, Replacement, Stream};
+use regex::bytes::{Regex, RegexBuilder};
+
+use crate::filecheck;
+use crate::line_reader::{Comparison, LineEnds, LineJudge, LineReader};
+use crate::printed::{Printed, TooLong};
+use crate::search::MAX_COMPILED_BYTES;
+use crate::text::{rstrip, split_lines, with_any_line_end};
+
+/// The most bytes that replacements may add to a stream. Each match may become a long text.
+const MAX_GROWTH: usize = 16 << 20;
+
+/// Why the replacements cannot be applied to a stream.
+#[derive(Debug, thiserror::Error)]
+pub enum ReplaceError {
+    /// A pattern is malformed or too large.
+    #[error("cannot use the pattern of a replacement: {0}")]
+    Pattern(#[from] regex::Error),
+    /// The stream grows too much.
+    #[error("the replacements add more than {} MiB to the output", MAX_GROWTH >> 20)]
+    Growth,
+}
+
+/// The text that one stream must have.
+#[derive(Clone, Copy)]
+pub(super) struct Golden<'a> {
+    pub(super) text: &'a [u8],
+    pub(super) by: CompareBy,
+    stream: Stream,
+}
+
+impl<'a> Golden<'a> {
+    /// Returns what this stream is compared with, if it is. `file` has the bytes of the expected file.
+    pub(super) fn new(checks: &'a Checks, file: &'a [u8], stream: Stream) -> Option<Self> {
+        let (text, by) = match checks.compare {
+            Some(compare) if compare.stream == stream => (file, compare.by),
+            _ => (checks.inline.of(stream)?.as_bytes(), CompareBy::Lines),
+        };
+        Some(Self { text, by, stream })
+    }
+
+    /// Returns a reader that compares the lines of the stream with those of the text.
+    pub(super) fn reader(self) -> LineReader<'a> {
+        let by_line = self.by == CompareBy::Lines;
+        let ends = if by_line {
+            LineEnds::Python
+        } else {
+            LineEnds::Newline
+        };
+        let lines = ExpectedLines::new(self.text, self.stream, by_line);
+        LineReader::new(Box::new(lines), ends, self.text)
+    }
+
+    /// Returns how the stream differs from the text, if it does.
+    pub(super) fn failure(
+        self,
+        checks: &Checks,
+        printed: &Printed<'_>,
+    ) -> Result<Option<String>, TooLong> {
+        if let Some(watched) = printed.watched()
+            && !checks.compares_whole_text()
+        {
+            return watched.lines.clone();
+        }
+        let actual = match replace(&checks.replacements, printed.bytes()?) {
+            Ok(actual) => actual,
+            Err(error) => return Ok(Some(error.to_string())),
+        };
+        if self.by == CompareBy::FileCheck {
+            return Ok(filecheck::failure(&Captured::whole(actual), self.text));
+        }
+        self.reader().judge(&actual)
+    }
+}
+
+/// Returns a stream as it is compared: after these replacements.
+///
+/// # Errors
+/// [`ReplaceError`]
+pub fn replace<'a>(
+    replacements: &[Replacement],
+    stream: &'a [u8],
+) -> Result<Cow<'a, [u8]>, ReplaceError> {
+    let limit = stream.len() + MAX_GROWTH;
+    let mut text = Cow::Borrowed(stream);
+    for Replacement { pattern, with } in replacements {
+        let regex = RegexBuilder::new(&with_any_line_end(pattern))
+            .multi_line(true)
+            .size_limit(MAX_COMPILED_BYTES)
+            .build()?;
+        text = Cow::Owned(replace_all(&regex, &text, with, limit)?);
+    }
+    Ok(text)
+}
+
+/// As [`Regex::replace_all`], but gives up once the result has more than `limit` bytes.
+fn replace_all(
+    regex: &Regex,
+    text: &[u8],
+    with: &str,
+    limit: usize,
+) -> Result<Vec<u8>, ReplaceError> {
+    let mut replaced = Vec::new();
+    let mut copied = 0;
+    for found in regex.captures_iter(text) {
+        let whole = found.get_match();
+        replaced.extend_from_slice(&text[copied..whole.start()]);
+        found.expand(with.as_bytes(), &mut replaced);
+        copied = whole.end();
+        if replaced.len() > limit {
+            return Err(ReplaceError::Growth);
+        }
+    }
+    replaced.extend_from_slice(&text[copied..]);
+    Ok(replaced)
+}
+
+/// Compares the lines of a stream with the expected ones, as bytes.
+struct ExpectedLines<'a> {
+    comparison: Comparison<'a>,
+    by_line: bool,
+    /// The number of empty lines that may be the last ones, which do not count by line.
+    empty: usize,
+}
+
+impl<'a> ExpectedLines<'a> {
+    fn new(expected: &'a [u8], stream: Stream, by_line: bool) -> Self {
+        let comparison =
+            Comparison::new(stream.name(), compared_lines(expected, by_line).into_iter());
+        Self {
+            comparison,
+            by_line,
+            empty: 0,
+        }
+    }
+
+    fn compare(&mut self, line: &[u8]) {
+        self.comparison.line(line, |expected| Ok(line == expected));
+    }
+}
+
+impl LineJudge for ExpectedLines<'_> {
+    fn line(&mut self, line: &[u8], _: bool) {
+        if !self.by_line {
+            self.compare(line);
+            return;
+        }
+        let line = rstrip(line);
+        if line.is_empty() {
+            self.empty += 1;
+            return;
+        }
+        // Empty lines count only if another line follows them, which is known now.
+        while self.empty > 0 && !self.comparison.differs() {
+            self.empty -= 1;
+            self.compare(b"");
+        }
+        self.compare(line);
+    }
+
+    fn finish(self: Box<Self>) -> Result<Option<String>, TooLong> {
+        Ok(self.comparison.finish())
+    }
+}
+
+/// The lines of a text that are compared.
+pub(super) fn compared_lines(text: &[u8], by_line: bool) -> Vec<&[u8]> {
+    if !by_line {
+        return text.split(|byte| *byte == b'\n').collect();
+    }
+    let mut lines: Vec<&[u8]> = split_lines(text).map(rstrip).collect();
+    let full = lines
+        .iter()
+        .rposition(|line| !line.is_empty())
+        .map_or(0, |last| last + 1);
+    lines.truncate(full);
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn replaced(pairs: &[(&str, &str)], stream: &[u8]) -> Result<Vec<u8>, ReplaceError> {
+        let mut replacements = Vec::new();
+        for &(pattern, with) in pairs {
+            let (pattern, with) = (pattern.into(), with.into());
+            replacements.push(Replacement { pattern, with });
+        }
+        replace(&replacements, stream).map(Cow::into_owned)
+    }
+
+    #[test]
+    fn replacements_apply_in_order_and_keep_bytes_that_are_no_text() {
+        let pairs = [
+            (r"0x\w+", "ADDRESS"),
+            (r"^(\w+) at ADDRESS$", "<$1>"),
+            (r"^note.*\n", ""),
+        ];
+        let stream = b"f at 0x12\r\nnote: x\n\xff 0x3\n";
+        assert_eq!(replaced(&pairs, stream).unwrap(), b"<f>\r\n\xff ADDRESS\n");
+    }
+
+    #[test]
+    fn a_stream_cannot_grow_without_end() {
+        let long = "a".repeat(1000);
+        let result = replaced(&[("a", &long), ("a", &long)], long.as_bytes());
+        assert!(matches!(result, Err(ReplaceError::Growth)));
+    }
+}

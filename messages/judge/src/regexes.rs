@@ -1,0 +1,66 @@
+//! Keeps the compiled patterns of suites and hosts from test to test.
+
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use regex::Regex;
+
+use crate::search::MAX_COMPILED_BYTES;
+use crate::text::output_regex;
+
+/// The most patterns that are kept. Some name their test, and are never used again.
+const MAX_KEPT: usize = 32;
+
+/// The patterns that one thread has compiled. Compiling one takes longer than a short test runs.
+#[derive(Debug, Default)]
+pub struct RegexCache(RefCell<HashMap<(String, Anchors), Arc<Regex>>>);
+
+/// Where `^` and `$` match, unless a pattern says so itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Anchors {
+    Text,
+    Lines,
+}
+
+impl RegexCache {
+    /// Returns the regular expression of a pattern for output.
+    pub(super) fn get(&self, pattern: &str, anchors: Anchors) -> Result<Arc<Regex>, regex::Error> {
+        let mut kept = self.0.borrow_mut();
+        let key = (pattern.to_owned(), anchors);
+        if let Some(regex) = kept.get(&key) {
+            return Ok(Arc::clone(regex));
+        }
+        let regex = output_regex(pattern)
+            .multi_line(anchors == Anchors::Lines)
+            .size_limit(MAX_COMPILED_BYTES)
+            .build()?;
+        if kept.len() == MAX_KEPT {
+            kept.clear();
+        }
+        Ok(Arc::clone(kept.entry(key).or_insert(Arc::new(regex))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pattern_is_compiled_once_for_each_kind_of_anchors() {
+        let cache = RegexCache::default();
+        let get = |anchors| cache.get("^b", anchors).unwrap();
+        assert!(Arc::ptr_eq(&get(Anchors::Lines), &get(Anchors::Lines)));
+        assert!(get(Anchors::Lines).is_match("a\nb"));
+        assert!(!get(Anchors::Text).is_match("a\nb"));
+    }
+
+    #[test]
+    fn only_so_many_patterns_are_kept() {
+        let cache = RegexCache::default();
+        for number in 0..=MAX_KEPT {
+            cache.get(&number.to_string(), Anchors::Text).unwrap();
+        }
+        assert!(cache.0.borrow().len() <= MAX_KEPT);
+    }
+}

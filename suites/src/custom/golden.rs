@@ -1,0 +1,257 @@
+//! The rules of a `suite.toml` for tests that are compared with a text: replacements in their output, and comments in their
+//! source that give the text, such as `// expect: 3`.
+
+use flotilla_messages::{InlineOutput, Replacement, with_bytes_shown};
+use regex::{Captures, Regex};
+use toml::Spanned;
+
+use super::keys::{RawComment, RawReplacement};
+use super::patterns::expression;
+use crate::syntax::python::Problem;
+
+/// The name that stands for a comment's line number in the text that it expects.
+const LINE: &str = "line";
+
+/// A kind of comment by which a test says what it prints.
+#[derive(Clone, Debug)]
+pub struct CommentRule {
+    regex: Regex,
+    stdout: Option<Expansion>,
+    stderr: Option<Expansion>,
+    exit_code: Option<u8>,
+}
+
+/// What the comments of one test expect.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Announced {
+    /// The text of each stream that any rule is about, even if no comment of this test is.
+    pub output: InlineOutput,
+    /// The exit code, if a comment gives one.
+    pub exit_code: Option<u8>,
+}
+
+/// Why the comments of a test cannot be followed. The field is the line.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum CommentError {
+    /// Two comments contradict each other.
+    #[error("line {0}: this comment expects another exit code than an earlier one")]
+    ExitCode(usize),
+    /// A comment is not text.
+    #[error("line {0}: the expected output is not UTF-8")]
+    NotUtf8(usize),
+}
+
+/// A text that refers to the groups of a pattern, in the syntax of [`Captures::expand`].
+#[derive(Clone, Debug)]
+struct Expansion(Vec<Piece>);
+
+#[derive(Clone, Debug)]
+enum Piece {
+    Text(String),
+    Group(usize),
+    LineNumber,
+}
+
+impl Expansion {
+    /// Parses a text. The library would take an unknown group for an empty one, and so hide a mistake such as `$1st`.
+    fn read(text: &Spanned<String>, regex: &Regex) -> Result<Self, Problem> {
+        let mut pieces = Vec::new();
+        let mut rest = text.get_ref().as_str();
+        while let Some((before, after)) = rest.split_once('$') {
+            pieces.push(Piece::Text(before.into()));
+            if let Some(after) = after.strip_prefix('$') {
+                pieces.push(Piece::Text("$".into()));
+                rest = after;
+                continue;
+            }
+            let name;
+            (name, rest) = split_name(after);
+            let piece = match group(regex, name) {
+                Some(index) => Piece::Group(index),
+                None if name == LINE => Piece::LineNumber,
+                None => return Err(no_group(text, name)),
+            };
+            pieces.push(piece);
+        }
+        pieces.push(Piece::Text(rest.into()));
+        Ok(Self(pieces))
+    }
+
+    /// Adds the text for one comment to `expected`, as a line.
+    fn add_line(&self, found: &Captures<'_>, line_number: usize, expected: &mut String) {
+        for piece in &self.0 {
+            match piece {
+                Piece::Text(text) => expected.push_str(text),
+                Piece::Group(index) => expected.extend(found.get(*index).map(|it| it.as_str())),
+                Piece::LineNumber => expected.push_str(&line_number.to_string()),
+            }
+        }
+        expected.push('\n');
+    }
+}
+
+/// Splits what follows a `$` into the name of a group and the rest.
+fn split_name(text: &str) -> (&str, &str) {
+    if let Some(braced) = text.strip_prefix('{').and_then(|it| it.split_once('}')) {
+        return braced;
+    }
+    let end = text.find(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+    text.split_at(end.unwrap_or(text.len()))
+}
+
+/// Returns the index of the group with this number or name.
+fn group(regex: &Regex, name: &str) -> Option<usize> {
+    match name.parse() {
+        Ok(index) => (index < regex.captures_len()).then_some(index),
+        Err(_) => regex.capture_names().position(|it| it == Some(name)),
+    }
+}
+
+fn no_group(text: &Spanned<String>, name: &str) -> Problem {
+    let message = format!(
+        "the pattern has no group '{name}'; write ${{1}} before a letter, and $$ for a dollar sign"
+    );
+    Problem::new(text.span().start, message)
+}
+
+fn compile(pattern: &Spanned<String>) -> Result<Regex, Problem> {
+    Regex::new(&expression(pattern)?)
+        .map_err(|error| Problem::new(pattern.span().start, error.to_string()))
+}
+
+/// Checks the tables of `replace`.
+///
+/// # Errors
+/// An invalid pattern, or a group that it does not have.
+pub fn replacements(tables: &[RawReplacement]) -> Result<Vec<Replacement>, Problem> {
+    let mut replacements = Vec::new();
+    for RawReplacement { pattern, with } in tables {
+        let Expansion(pieces) = Expansion::read(with, &compile(pattern)?)?;
+        if pieces.iter().any(|it| matches!(it, Piece::LineNumber)) {
+            return Err(no_group(with, LINE));
+        }
+        replacements.push(Replacement {
+            pattern: pattern.get_ref().clone(),
+            with: with.get_ref().clone(),
+        });
+    }
+    Ok(replacements)
+}
+
+impl CommentRule {
+    /// Checks a table `[[judge.comment]]`.
+    ///
+    /// # Errors
+    /// An invalid pattern, a group that it does not have, or a table that expects nothing.
+    pub fn read(table: &RawComment) -> Result<Self, Problem> {
+        if table.stdout.is_none() && table.stderr.is_none() && table.exit_code.is_none() {
+            let message = "such a comment expects nothing: set `stdout`, `stderr` or `exit-code`";
+            return Err(Problem::new(table.pattern.span().start, message));
+        }
+        let regex = compile(&table.pattern)?;
+        let expansion = |text| Expansion::read(text, &regex);
+        Ok(Self {
+            stdout: table.stdout.as_ref().map(expansion).transpose()?,
+            stderr: table.stderr.as_ref().map(expansion).transpose()?,
+            exit_code: table.exit_code,
+            regex,
+        })
+    }
+}
+
+impl Announced {
+    /// Reads the comments of a test's source.
+    ///
+    /// # Errors
+    /// [`CommentError`]
+    pub fn read(source: &[u8], rules: &[CommentRule]) -> Result<Self, CommentError> {
+        let mut stdout = String::new();
+        let mut stderr = String::new();
+        let mut exit_code = None;
+        for (number, bytes) in (1..).zip(source.split(|byte| *byte == b'\n')) {
+            let line = with_bytes_shown(bytes.strip_suffix(b"\r").unwrap_or(bytes));
+            let Some((rule, found)) = rules
+                .iter()
+                .find_map(|it| Some((it, it.regex.captures(&line)?)))
+            else {
+                continue;
+            };
+            if str::from_utf8(bytes).is_err() {
+                return Err(CommentError::NotUtf8(number));
+            }
+            if let Some(text) = &rule.stdout {
+                text.add_line(&found, number, &mut stdout);
+            }
+            if let Some(text) = &rule.stderr {
+                text.add_line(&found, number, &mut stderr);
+            }
+            if let Some(code) = rule.exit_code
+                && *exit_code.get_or_insert(code) != code
+            {
+                return Err(CommentError::ExitCode(number));
+            }
+        }
+        let output = InlineOutput {
+            stdout: rules.iter().any(|it| it.stdout.is_some()).then_some(stdout),
+            stderr: rules.iter().any(|it| it.stderr.is_some()).then_some(stderr),
+        };
+        Ok(Self { output, exit_code })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn rules(tables: &[&str]) -> Vec<CommentRule> {
+        let read = |text: &&str| CommentRule::read(&toml::from_str(text).unwrap()).unwrap();
+        tables.iter().map(read).collect()
+    }
+
+    const OUTPUT: &str = "pattern = '// expect: (.*)'\nstdout = '$1'";
+    const ERROR: &str =
+        "pattern = '// error: (?<what>.*)'\nstderr = '$line: ${what}s $$'\nexit-code = 65";
+    const HALT: &str = "pattern = '// halt'\nexit-code = 70";
+
+    #[test]
+    fn comments_give_the_lines_of_both_streams_and_the_exit_code() {
+        let source = b"a // expect: $1 // error: no\r\n\nb // error: bug\n// expect: 2";
+        let found = Announced::read(source, &rules(&[OUTPUT, ERROR])).unwrap();
+        assert_eq!(found.output.stdout.unwrap(), "$1 // error: no\n2\n");
+        assert_eq!(found.output.stderr.unwrap(), "3: bugs $\n");
+        assert_eq!(found.exit_code, Some(65));
+    }
+
+    #[test]
+    fn a_test_without_comments_must_print_nothing_on_the_streams_of_the_rules() {
+        let found = Announced::read(b"a", &rules(&[OUTPUT])).unwrap();
+        assert_eq!(found.output.stdout.unwrap(), "");
+        assert_eq!(found.output.stderr, None);
+    }
+
+    #[test]
+    fn comments_that_cannot_be_followed_are_refused_with_their_line() {
+        let read = |source| Announced::read(source, &rules(&[ERROR, HALT]));
+        assert_eq!(
+            read(b"// halt\n// error: a"),
+            Err(CommentError::ExitCode(2))
+        );
+        assert_eq!(read(b"\xff\n// error: \xff"), Err(CommentError::NotUtf8(2)));
+    }
+
+    proptest! {
+        #[test]
+        fn a_text_that_is_accepted_expands_as_in_the_library(text in "[$1a{} _]{0,8}") {
+            let regex = Regex::new("(?<a>x)(y)?").unwrap();
+            if let Ok(expansion) = Expansion::read(&Spanned::new(0..0, text.clone()), &regex) {
+                let found = regex.captures("x").unwrap();
+                let [mut ours, mut theirs] = [String::new(), String::new()];
+                expansion.add_line(&found, 1, &mut ours);
+                found.expand(&text, &mut theirs);
+                prop_assert_eq!(ours, theirs + "\n");
+            }
+        }
+    }
+}

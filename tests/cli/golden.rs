@@ -1,0 +1,181 @@
+//! Suites whose tests are compared with a text: streams, replacements, input, directories and comments.
+
+use support::runs::text;
+use support::{Fixture, says};
+
+/// Creates a project whose directory `tests` is a suite of shell scripts, with these further settings.
+fn project(settings: &str) -> Fixture {
+    let tree = Fixture::empty();
+    let head = "kind = 'files'\nfiles = '*.sh'\ncommand = 'sh {file}'\n";
+    tree.file("tests/suite.toml", [head, settings].concat());
+    tree
+}
+
+#[test]
+fn the_directory_of_tests_may_be_the_suite_itself() {
+    let tree = project("");
+    tree.file("tests/a.sh", "");
+    std::os::unix::fs::symlink("nowhere", tree.path("result")).unwrap();
+    for words in [&[][..], &["tests"], &["tests/a"], &["tests/a.sh"]] {
+        says(&tree.run(words), 0, &["1 test: 1 passed"]);
+    }
+    tree.file("tests/b/suite.toml", text(&tree, "tests/suite.toml"));
+    tree.file("tests/b/c.sh", "");
+    says(&tree.run(&[]), 0, &["tests/suite.toml is ignored"]);
+}
+
+#[test]
+fn both_streams_are_written_to_one_file_after_the_replacements() {
+    let tree = project(
+        r"[judge]
+          expected = '{dir}/{name}.out'
+          stream = 'both'
+          replace = [{ pattern = 'pid \d+', with = 'pid N' }]",
+    );
+    tree.file("tests/a.sh", "echo 1; echo pid $$ >&2; echo 3");
+    says(&tree.run(&["--update"]), 1, &["Created tests/a.out"]);
+    assert_eq!(text(&tree, "tests/a.out"), "1\npid N\n3\n");
+    says(&tree.run(&[]), 0, &["1 passed"]);
+    tree.file("tests/a.sh", "echo 1; echo 3; echo pid $$ >&2");
+    says(&tree.run(&[]), 1, &["+pid N"]);
+}
+
+#[test]
+fn a_difference_after_the_output_limit_is_found_despite_replacements() {
+    let tree = project(
+        "[judge]\nexpected = '{dir}/out'\nreplace = [{ pattern = '^noise\\n', with = '' }]",
+    );
+    tree.file("tests/out", "end\n");
+    tree.file("tests/a.sh", "yes noise | head -n 9999; echo end");
+    tree.file(
+        "tests/b.sh",
+        "yes noise | head -n 9999; echo bad; yes noise | head -n 9999; echo end",
+    );
+    says(
+        &tree.run(&["--max-output=1024"]),
+        1,
+        &["FAIL  tests/b", "1 passed"],
+    );
+}
+
+#[test]
+fn each_test_gets_its_input_and_an_empty_directory() {
+    let tree =
+        project("fresh-dir = true\nstdin = '{dir}/{name}.in'\njudge.expected = '{dir}/{name}.out'");
+    let litters = "cat; ls -A; mkdir -p left/over; chmod 0 left .";
+    for (name, output) in [("a", "typed\n"), ("b", ""), ("c", "")] {
+        tree.file(&format!("tests/{name}.sh"), litters);
+        tree.file(&format!("tests/{name}.out"), output);
+    }
+    tree.file("tests/a.in", "typed\n");
+    says(&tree.run(&["-j1"]), 0, &["3 passed"]);
+    assert!(!tree.path("left").exists());
+
+    std::fs::create_dir(tree.path("tests/b.in")).unwrap();
+    says(&tree.run(&["tests/b"]), 1, &["cannot read", "b.in"]);
+}
+
+#[test]
+fn comments_give_the_output_and_the_exit_code() {
+    let tree = project(
+        "[[judge.comment]]
+         pattern = '# expect: (.*)'
+         stdout = '$1'
+         [[judge.comment]]
+         pattern = '# error: (.*)'
+         stderr = 'line $line: $1'
+         exit-code = 65",
+    );
+    let test = "echo 3 # expect: 3\necho line 2: no >&2; exit 65 # error: no\n";
+    tree.file("tests/a.sh", test);
+    says(&tree.run(&[]), 0, &["1 passed"]);
+    for (right, wrong, shown) in [
+        ("echo 3", "echo 4", "+4"),
+        ("echo 3", "echo 3; echo 5", "+5"),
+        ("line 2", "line 1", "+line 1: no"),
+        ("exit 65", "exit 0", "expected exit code 65"),
+    ] {
+        let test = test.replace(right, wrong);
+        tree.file("tests/a.sh", &test);
+        says(&tree.run(&["--update"]), 1, &[shown]);
+        assert_eq!(text(&tree, "tests/a.sh"), test);
+    }
+}
+
+#[test]
+fn check_lines_judge_a_test_and_are_never_updated() {
+    let tree = project("[judge]\nexpected = '{file}'\ncompare = 'filecheck'");
+    tree.file("tests/a.sh", "echo pid $$\n# CHECK: pid {{[0-9]+}}\n");
+    says(&tree.run(&[]), 0, &["1 passed"]);
+    let wrong = "echo other\n# CHECK: pid\n";
+    tree.file("tests/a.sh", wrong);
+    says(&tree.run(&["--update"]), 1, &["Not updated: tests/a"]);
+    assert_eq!(text(&tree, "tests/a.sh"), wrong);
+}
+
+#[test]
+fn some_tests_have_another_command_and_further_replacements() {
+    let tree = project(
+        "judge.expected = '{dir}/out'
+         [[override]]
+         files = 'b.sh'
+         command = 'sh {file} 7'
+         replace = [{ pattern = '7', with = 'one' }]",
+    );
+    tree.file("tests/out", "one\n");
+    tree.file("tests/a.sh", "echo one $1");
+    tree.file("tests/b.sh", "echo $1");
+    tree.file("tests/c.sh", "echo 7");
+    says(&tree.run(&[]), 1, &["FAIL  tests/c", "2 passed"]);
+}
+
+#[test]
+fn settings_that_would_check_less_than_they_say_are_refused_with_their_line() {
+    let compared = "judge.expected = 'out'\njudge.replace = [{ pattern = ";
+    for (settings, line, why) in [
+        (
+            format!("{compared}'(', with = '' }}]"),
+            5,
+            "invalid regular expression",
+        ),
+        (
+            format!("{compared}'(a)', with = '$1st' }}]"),
+            5,
+            "no group '1st'",
+        ),
+        (
+            "judge.replace = [{ pattern = 'a', with = '' }]".into(),
+            4,
+            "nothing is compared",
+        ),
+        (
+            "judge.stream = 'both'\njudge.stderr-not = 'a'".into(),
+            5,
+            "all output is standard output",
+        ),
+        ("judge.compare = 'filecheck'".into(), 4, "needs the file"),
+        (
+            "judge.comment = [{ pattern = 'a' }]".into(),
+            4,
+            "expects nothing",
+        ),
+        (
+            "judge.expected = 'out'\njudge.comment = [{ pattern = 'a', stdout = '' }]".into(),
+            4,
+            "already give",
+        ),
+        (
+            "[[override]]\nfiles = 'gone.sh'".into(),
+            4,
+            "matches the file of no test",
+        ),
+    ] {
+        let tree = project(&settings);
+        tree.file("tests/a.sh", "");
+        says(
+            &tree.run(&[]),
+            5,
+            &[&format!("tests/suite.toml:{line}"), why],
+        );
+    }
+}
