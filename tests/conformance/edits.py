@@ -84,7 +84,7 @@ def problem(tree, kind, words, replacements):
         before = runner(tree, listing)
     with edited(tree, replacements):
         after, verified, blind = runner(tree, listing), runner(tree, ["verify", *words]), runner(tree, listing, path="")
-    if after.returncode != 0 or "in doubt" in after.stderr:
+    if after.returncode != 0 or "was not asked" in after.stderr:
         return f"the tree is not asked: {after.stderr}"
     if verified.returncode != 0:
         return f"the runners differ: {verified.stdout}{verified.stderr}"

@@ -35,6 +35,7 @@ def describe(tree):
         version = tuple(int(re.search(rf"#define NODE_{part}_VERSION (\d+)", header.read_text())[1]) for part in ("MAJOR", "MINOR"))
         return SOURCES / "node/known_code.txt", version, {file: fnv(tree, [file]) for file in NODE_RUNNER}
     hashes = {config.parent.name: fnv(tree, [config]) for config in tree.glob("test/*/testcfg.py")}
+    hashes.update({f"outproc/{judge.stem}": fnv(tree, [judge]) for judge in tree.glob("tools/testrunner/outproc/[a-z]*.py")})
     return SOURCES / "v8/known_code.txt", trees.version(tree), {"testrunner": fnv(tree, V8_RUNNER), **hashes}
 
 

@@ -21,13 +21,13 @@ pub struct KnownCode {
 impl KnownCode {
     /// Whether these files, one after the other, are what the table has under `name`. A missing file counts as empty.
     pub fn has(self, name: &str, root: &ReadRoot, files: &[impl AsRef<Path>]) -> bool {
-        let mut code = String::new();
-        for file in files {
-            code += &root.text(file).unwrap_or_default();
-        }
-        // Git may check files out with the line ends of Windows.
-        let found = format!("{:016x}", hash(&code.replace('\r', "")));
-        self.hash_of(name) == Some(&found)
+        self.hash_of(name) == Some(&hash_of_files(root, files))
+    }
+
+    /// As [`Self::has`], but the line of any version will do.
+    pub fn has_ever(self, name: &str, root: &ReadRoot, files: &[impl AsRef<Path>]) -> bool {
+        let end = format!(" {name} {}", hash_of_files(root, files));
+        self.table.lines().any(|line| line.ends_with(&end))
     }
 
     fn hash_of(self, name: &str) -> Option<&'static str> {
@@ -39,6 +39,15 @@ impl KnownCode {
             self.version.is_none_or(|own| since <= own).then_some(hash)
         })
     }
+}
+
+fn hash_of_files(root: &ReadRoot, files: &[impl AsRef<Path>]) -> String {
+    let mut code = String::new();
+    for file in files {
+        code += &root.text(file).unwrap_or_default();
+    }
+    // Git may check files out with the line ends of Windows.
+    format!("{:016x}", hash(&code.replace('\r', "")))
 }
 
 #[cfg(test)]

@@ -209,6 +209,8 @@ pub struct Opened {
     pub not_understood: Vec<String>,
     /// Code that decides on the suite's tests, and that is not known in full. The tree's own runner is asked then.
     pub unknown: Option<UnknownCode>,
+    /// The name of code that judges the suite's output, and is of no known version. No runner can be asked about that.
+    pub unknown_judging: Option<String>,
 }
 
 /// Python of a tree that differs from all versions that were verified.

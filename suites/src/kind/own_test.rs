@@ -28,6 +28,8 @@ pub struct OwnTest {
     pub file: Option<PathBuf>,
     /// A name for the code that judges its output, unless the runner fails to make the judge.
     pub judge: Option<String>,
+    /// Node: the name of a function that has a say in the outcome, and is of no known version.
+    pub unknown_judging: Option<String>,
     /// test262: whether it runs in strict mode.
     #[serde(default)]
     pub strict: bool,

@@ -352,10 +352,17 @@ pub fn follow(
     let binary = place_of_binary(suite, own).ok_or(FileError::NoSuchTest)?;
     // Flags must come before the script, which is the test's file unless `--worker` puts another in front of it.
     let words = &own.argv[binary + 1..];
-    let script = words
+    let mut script = words
         .iter()
-        .position(|word| Path::new(word).is_absolute() && Path::new(word).is_file());
-    let (flags, scripts) = words.split_at(script.unwrap_or(0));
+        .position(|word| Path::new(word) == file)
+        .unwrap_or(0);
+    if words[..script]
+        .last()
+        .is_some_and(|word| word.ends_with("run-worker.js"))
+    {
+        script -= 1;
+    }
+    let (flags, scripts) = words.split_at(script);
     let words = [
         flags,
         &context.status_flags,

@@ -17,6 +17,7 @@ import importlib.util
 import inspect
 import json
 import os
+import zlib
 
 try:
   import resource
@@ -33,6 +34,10 @@ sys.stdout = sys.stderr
 OUTCOMES = {'pass', 'fail', 'crash', 'timeout'}
 # The values of these variables are only known when a test starts.
 SUPPLIED = {'TEST_SERIAL_ID': 'supplied', 'TEST_THREAD_ID': 'supplied'}
+# Checksums of the methods that get from an output to an outcome in Node 18 to 24: those of TestOutput, and DidFail.
+KNOWN_JUDGING = {0xde3b9831, 0xfd397ea5, 0xc596e300, 0xb354245a, 0x461b7a73}
+# The variables that Node's runner removes. They are named even if they are not set here, since they may be elsewhere.
+REMOVED = {'NODE_OPTIONS', 'NODE_PATH', 'NODE_REPL_EXTERNAL_MODULE'}
 
 # The suites import the runner by the name `test`, which a package of Python has too.
 spec = importlib.util.spec_from_file_location('test', RUNNER)
@@ -49,40 +54,85 @@ def answer(value):
 
 
 @functools.lru_cache(maxsize=None)
-def judge(kind):
-  """Returns a name for the code that judges the tests of a class."""
-  method = getattr(kind, 'IsFailureOutput', None)
-  if not method or ''.join(inspect.getsource(method).split()).endswith('):returnoutput.exit_code!=0'):
-    return 'exit code'
-  return method.__qualname__
+def code_of(function):
+  return ''.join(inspect.getsource(function).split())
 
 
-def describe(case, flaky_tests):
+def method(case, name):
+  """Returns the function behind a method, or None."""
+  found = getattr(case, name, None)
+  return getattr(found, '__func__', found)
+
+
+def judge(case):
+  """Returns a name for the code that judges the output of a test."""
+  function = method(case, 'IsFailureOutput')
+  if not function:
+    return 'template' if hasattr(case, 'expected') else 'exit code'
+  return 'exit code' if code_of(function).endswith('):returnoutput.exit_code!=0') else function.__qualname__
+
+
+def unknown_judging(case, result):
+  """Returns the name of a function that has a say in the outcome of a test and is not known, or None."""
+  functions = [function for name, function in vars(type(result)).items() if name != '__init__']
+  for function in filter(inspect.isfunction, functions + [method(case, 'DidFail')]):
+    if zlib.crc32(code_of(function).encode()) not in KNOWN_JUDGING:
+      return function.__qualname__
+  # `runner` reads the judges that are in a testcfg.py.
+  function = method(case, 'IsFailureOutput')
+  if function and judge(case) != 'exit code' and not function.__code__.co_filename.endswith('testcfg.py'):
+    return function.__qualname__
+  return None
+
+
+def start(case):
+  """Runs a test without its process. Returns how that would start, its limits, and the runner's result."""
   started, limits = {}, {}
 
-  def start(context, timeout, args, env, stdin, preexec_fn, **_):
-    started.update(timeout=timeout, argv=args, env=env, input=bool(stdin))
+  def run_process(context, timeout, args, env=os.environ, stdin=None, preexec_fn=None, stdout=None, stderr=None, **others):
+    env = {name: SUPPLIED.get(name, value) for name, value in env.items()}
+    others = sorted(name for name, value in others.items() if value is not None)
+    started.update(timeout=timeout, argv=args, env=env, input=bool(stdin), others=others)
     if preexec_fn:
       preexec_fn()
     return None, 0, False
 
-  test.RunProcess = start
+  test.RunProcess = run_process
   if resource:
     names = {resource.RLIMIT_AS: 'AS', resource.RLIMIT_CORE: 'CORE'}
     resource.setrlimit = lambda which, values: limits.update({names.get(which): values[0]})
-  case.Run()
+  return started, limits, case.Run()
+
+
+def check_start(case, started):
+  """Ends the script if `runner` could not start a test as the tree's runner does."""
+  if started['others']:
+    sys.exit('a test is started with unknown settings: ' + ', '.join(started['others']))
+  if type(case) in checked_kinds:
+    return
+  checked_kinds.add(type(case))
+  case.serial_id, case.thread_id = 7, 3
+  if start(case)[0] != started:
+    sys.exit('the command or the variables of a test change from run to run, or with the number of its thread')
+
+
+def describe(case, flaky_tests):
+  started, limits, result = start(case)
+  check_start(case, started)
   # `runner` gives a test its terminal without this script.
   in_terminal = any(word.endswith('pseudo-tty.py') for word in started['argv'][:2])
-  env = {name: SUPPLIED.get(name, value) for name, value in started['env'].items()}
+  env = started['env']
+  changed = {name for name in set(env) | set(INHERITED) if env.get(name) != INHERITED.get(name)}
   name = '/'.join(case.path)
   is_excused = flaky_tests == 'dontcare' and 'flaky' in case.outcomes
   return {
       'name': os.path.splitext(name)[0] if case.file.endswith(name) else name,
       'variant': 'default',
       'file': os.path.abspath(case.file),
-      'judge': judge(type(case)),
+      'judge': judge(case),
+      'unknown_judging': unknown_judging(case, result),
       'argv': started['argv'][2:] if in_terminal else started['argv'],
-      'env': {name: env.get(name) for name in set(env) | set(INHERITED) if env.get(name) != INHERITED.get(name)},
+      'env': {name: env.get(name) for name in changed | (REMOVED - set(env))},
       'facts': {
           'time limit': float(started['timeout']),
           'expected outcomes': sorted(word.upper() for word in (OUTCOMES if is_excused else OUTCOMES & case.outcomes)),
@@ -99,7 +149,7 @@ def describe(case, flaky_tests):
   }
 
 
-def list_tests(cases, _progress, _jobs, flaky_tests, *_):
+def list_tests(cases, _progress, _jobs, flaky_tests, *_, **__):
   for case in cases:
     if case.path[0] not in LEFT_OUT:
       answer(case.path[0] if all_suites else describe(case, flaky_tests))
@@ -143,7 +193,7 @@ if arguments[0].startswith('--default-suites='):
         answer(suite)
     sys.exit()
 
-classified = []
+classified, checked_kinds = [], set()
 for kind in vars(test).values():
   if inspect.isclass(kind) and 'ClassifyTests' in vars(kind):
     note_classification(kind)

@@ -121,12 +121,12 @@ fn matching(
 ) -> Option<Vec<Selector>> {
     let is_subsystem = text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
         && !suites.iter().any(|it| it == text);
-    let path = text.strip_prefix("test/").unwrap_or(text);
+    let whole = text.strip_prefix("test/").unwrap_or(text);
     // The name of a test may end in an extension itself: Node 18 has a file `...-encrypted.js.js`.
-    let path = if test_root.join(format!("{path}.js")).is_file() {
-        path
+    let path = if test_root.join(format!("{whole}.js")).is_file() {
+        whole
     } else {
-        without_extension(path)
+        without_extension(whole)
     };
     let pattern = match is_subsystem {
         true => format!("*/test*-{text}-*"),
@@ -154,7 +154,7 @@ fn matching(
         if is_asked(suite) {
             selectors.push(selector(Pattern::Components(Arc::clone(&pattern))));
             // The name of a test that a program has listed may have any character, as in `a.any.html?variant`.
-            let name = path
+            let name = whole
                 .strip_prefix(suite.as_str())
                 .and_then(|it| it.strip_prefix('/'));
             if let Some(name) = name.filter(|name| name.contains('/')) {

@@ -60,6 +60,13 @@ impl Answer {
         &self.foreign
     }
 
+    /// Returns the name of code that has a say in the outcome of a test and is not known, if there is any.
+    pub fn unknown_judging(&self) -> Option<String> {
+        let mut instances = self.tests.values().flatten().flatten();
+        let name = instances.find_map(|it| it.own.unknown_judging.as_ref())?;
+        Some(untrusted_text(name, SHORT))
+    }
+
     /// Takes the selected tests of a suite from what the runner has listed. `variants` are those of the run.
     fn new(suite: &Suite, listed: Vec<OwnTest>, variants: &[&str]) -> Result<Self, String> {
         let mut ours: BTreeMap<String, Vec<TestKey>> = BTreeMap::new();

@@ -228,6 +228,7 @@ impl Opener<'_> {
         Ok(Some(Unsettled {
             suite,
             unknown: opened.unknown,
+            unknown_judging: opened.unknown_judging,
             not_understood: opened.not_understood,
         }))
     }
@@ -237,6 +238,7 @@ impl Opener<'_> {
 struct Unsettled {
     suite: Suite,
     unknown: Option<UnknownCode>,
+    unknown_judging: Option<String>,
     not_understood: Vec<String>,
 }
 
@@ -250,6 +252,7 @@ fn settle(opened: Vec<Unsettled>, inquiry: &Inquiry<'_>, notes: &mut Notes) -> V
     for Unsettled {
         mut suite,
         unknown,
+        mut unknown_judging,
         mut not_understood,
     } in opened
     {
@@ -259,6 +262,7 @@ fn settle(opened: Vec<Unsettled>, inquiry: &Inquiry<'_>, notes: &mut Notes) -> V
             let (name, path) = (&suite.name, path.display());
             match (answer, unreadable) {
                 (Ok(answer), _) => {
+                    unknown_judging = unknown_judging.or(answer.unknown_judging());
                     suite.answer = Some(answer);
                     not_understood.clear();
                 }
@@ -286,6 +290,13 @@ fn settle(opened: Vec<Unsettled>, inquiry: &Inquiry<'_>, notes: &mut Notes) -> V
                     continue;
                 }
             }
+        }
+        if let Some(code) = unknown_judging {
+            let doubt = format!(
+                "{code} is of no known version, so output is judged as in those that are known"
+            );
+            suite.doubt = doubt_from(std::slice::from_ref(&doubt));
+            doubted.entry(doubt).or_default().push(suite.name.clone());
         }
         suite.doubt = doubt_from(&not_understood).or(suite.doubt);
         notes.not_understood.extend(not_understood);

@@ -107,17 +107,34 @@ pub fn question(tree: &V8Tree, selectors: &[&Selector]) -> RunnerQuery {
     }
 }
 
+/// Returns what is known of V8's code, if the suite with this `testcfg.py` has a runner that could be asked.
+fn known_code(tree: &V8Tree, config: &Path) -> Option<KnownCode> {
+    let runner = tree.run.root().join("tools/testrunner/standard_runner.py");
+    if !runner.is_file() || !config.is_file() || tree.detected.needs_python2() {
+        return None;
+    }
+    Some(KnownCode {
+        table: include_str!("known_code.txt"),
+        version: tree.detected.version.map(|it| (it.major, it.minor)),
+    })
+}
+
+/// Returns a module that judges the output of a suite's tests and is not known, if there is one.
+pub fn unknown_judging(tree: &V8Tree, suite: &str, config: &Path) -> Option<String> {
+    let root = tree.run.root();
+    let known = known_code(tree, config)?;
+    // A suite's own judge is named after it.
+    ["base", suite].into_iter().find_map(|module| {
+        let name = format!("outproc/{module}");
+        let file = format!("tools/testrunner/{name}.py");
+        (root.join(&file).is_file() && !known.has_ever(&name, root, &[&file])).then_some(file)
+    })
+}
+
 /// Returns the Python that decides on the tests of a suite and is not known in full, if there is any that can be asked.
 pub fn unknown_code(tree: &V8Tree, suite: &str, config: &Path) -> Option<PathBuf> {
     let root = tree.run.root();
-    let has_runner = root.join("tools/testrunner/standard_runner.py").is_file();
-    if !has_runner || !config.is_file() || tree.detected.needs_python2() {
-        return None;
-    }
-    let known = KnownCode {
-        table: include_str!("known_code.txt"),
-        version: tree.detected.version.map(|it| (it.major, it.minor)),
-    };
+    let known = known_code(tree, config)?;
     if !known.has(suite, root, &[config]) {
         return Some(tree.run.relative(config).into());
     }

@@ -58,10 +58,10 @@ fn the_runner_gives_the_commands_and_overrules_a_skip() {
         test["argv"].as_array().unwrap().last(),
         Some(&json!("--new"))
     );
-    assert_eq!(
-        (&test["variant"], &test["doubt"]),
-        (&json!("stress"), &json!(null))
-    );
+    assert_eq!(test["variant"], "stress");
+    // The runner cannot be asked how it judges, and this tree's judges are not V8's.
+    let doubt = test["doubt"].as_str().unwrap();
+    assert!(doubt.starts_with("tools/testrunner/outproc/base.py is of no known version"));
 
     let ran = run_with(
         &tree,

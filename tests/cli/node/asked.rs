@@ -168,3 +168,57 @@ fn without_python_the_run_says_which_suites_are_in_doubt() {
         ],
     );
 }
+
+#[test]
+#[ignore = "needs python3"]
+fn code_that_judges_in_an_unknown_way_is_a_doubt() {
+    let tree = checkout("Case.DidFail = lambda self, output: 'Warning' in output.stderr\n");
+    let doubt = "<lambda> is of no known version, so output is judged as in those that are known";
+    says(&tree.run(&["sequential"]), 0, &[doubt, "1 passed"]);
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn a_suite_is_refused_if_its_tests_start_in_a_way_that_cannot_be_followed() {
+    for (settings, why) in [
+        ("cwd='/'", "unknown settings: cwd"),
+        (
+            "env={'PORT': str(getattr(self, 'thread_id', 0))}",
+            "the number of its thread",
+        ),
+    ] {
+        let code = format!(
+            "Case.Run = lambda self: RunProcess(None, 1, [self.options.shell], {settings})\n"
+        );
+        says(&checkout(&code).run(&["sequential"]), 5, &[why]);
+    }
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn extra_flags_do_not_part_an_option_from_its_value() {
+    let tree = checkout("");
+    let preload = format!("--node-args={}", tree.path("manifest").display());
+    let words = [
+        "sequential",
+        "--node-args=--require",
+        &preload,
+        "--extra-flags=--more",
+    ];
+    let argv = listed(&tree, &words)[0]["argv"].to_string();
+    assert!(
+        argv.contains(r#""--require","manifest","--more""#),
+        "{argv}"
+    );
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn a_listed_test_is_selected_by_a_name_that_ends_like_a_file() {
+    let tree = checkout("");
+    tree.file("manifest", r#"["a.any.js", "b.any.js"]"#);
+    assert_eq!(
+        names(&tree, &["wpt/test-url/a.any.js"]),
+        "wpt/test-url/a.any.js"
+    );
+}

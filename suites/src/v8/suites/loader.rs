@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::v8::own_listing::unknown_code;
 use flotilla_messages::Program;
 
 use super::V8Suite;
@@ -23,6 +22,7 @@ use crate::kit::options::{Framework, Shell};
 use crate::kit::owned;
 use crate::kit::place::Place;
 use crate::v8::dialect::{FileCheckExit, Judging, Listing, Property, SuiteRules, SuiteVariants};
+use crate::v8::own_listing::{unknown_code, unknown_judging};
 use crate::v8::runner_source::SuiteConfig;
 use crate::v8::tables::{feature_flags, skipped_features};
 use crate::v8::tree::{D8, V8Tree};
@@ -141,6 +141,7 @@ impl SuiteOpener<'_> {
         };
         let mut suite = self.suite(program, config, listed);
         let path = unknown_code(tree, name, &suite.config_file());
+        let unknown_judging = unknown_judging(tree, name, &suite.config_file());
         let unreadable = match read_tables(&mut suite) {
             Err(error) if path.is_none() => return Err(error),
             read => read.err().map(|error| error.to_string()),
@@ -150,6 +151,7 @@ impl SuiteOpener<'_> {
             status,
             missing,
             unknown: path.map(|path| UnknownCode { path, unreadable }),
+            unknown_judging,
             // In known versions, the built-in tables cover whatever could not be read.
             not_understood: if reading.variables.allows_unknown() {
                 problems
