@@ -37,7 +37,7 @@ fn both_streams_are_written_to_one_file_after_the_replacements() {
     assert_eq!(text(&tree, "tests/a.out"), "1\npid N\n3\n");
     says(&tree.run(&[]), 0, &["1 passed"]);
     tree.file("tests/a.sh", "echo 1; echo 3; echo pid $$ >&2");
-    says(&tree.run(&[]), 1, &["+pid N"]);
+    says(&tree.run(&[]), 1, &[" pid N", "+3"]);
 }
 
 #[test]

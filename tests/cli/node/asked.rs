@@ -205,7 +205,7 @@ fn extra_flags_do_not_part_an_option_from_its_value() {
         &preload,
         "--extra-flags=--more",
     ];
-    let argv = listed(&tree, &words)[0]["argv"].to_string();
+    let argv = listed(&tree, &words)["argv"].to_string();
     assert!(
         argv.contains(r#""--require","manifest","--more""#),
         "{argv}"
