@@ -15,13 +15,18 @@ fn project(settings: &str) -> Fixture {
 fn the_directory_of_tests_may_be_the_suite_itself() {
     let tree = project("");
     tree.file("tests/a.sh", "");
+    tree.file("examples/suite.toml", "not one of the project's suites");
     std::os::unix::fs::symlink("nowhere", tree.path("result")).unwrap();
     for words in [&[][..], &["tests"], &["tests/a"], &["tests/a.sh"]] {
         says(&tree.run(words), 0, &["1 test: 1 passed"]);
     }
     tree.file("tests/b/suite.toml", text(&tree, "tests/suite.toml"));
     tree.file("tests/b/c.sh", "");
-    says(&tree.run(&[]), 0, &["tests/suite.toml is ignored"]);
+    says(
+        &tree.run(&[]),
+        5,
+        &["tests/suite.toml", "cannot be a suite itself"],
+    );
 }
 
 #[test]
@@ -114,6 +119,14 @@ fn check_lines_judge_a_test_and_are_never_updated() {
 }
 
 #[test]
+fn an_update_never_overwrites_the_source_of_a_test() {
+    let tree = project("judge.expected = '{file}'");
+    tree.file("tests/a.sh", "echo x");
+    says(&tree.run(&["--update"]), 1, &["is also its source"]);
+    assert_eq!(text(&tree, "tests/a.sh"), "echo x");
+}
+
+#[test]
 fn some_tests_have_another_command_and_further_replacements() {
     let tree = project(
         "judge.expected = '{dir}/out'
@@ -153,6 +166,17 @@ fn settings_that_would_check_less_than_they_say_are_refused_with_their_line() {
             5,
             "all output is standard output",
         ),
+        (
+            "[[override]]\nfiles = 'a.sh'\ncommand = 'sh'".into(),
+            6,
+            "lacks {file}",
+        ),
+        ("stdin = '{file}.typo'".into(), 4, "no test has this file"),
+        (
+            "fresh-dir = true\n[[override]]\nfiles = '*'\ncommand = 'sh tests/a.sh {file}'".into(),
+            7,
+            "{root}/tests/a.sh",
+        ),
         ("judge.compare = 'filecheck'".into(), 4, "needs the file"),
         (
             "judge.comment = [{ pattern = 'a' }]".into(),
@@ -165,7 +189,7 @@ fn settings_that_would_check_less_than_they_say_are_refused_with_their_line() {
             "already give",
         ),
         (
-            "[[override]]\nfiles = 'gone.sh'".into(),
+            "[[override]]\nfiles = 'gone.sh'\ncommand = 'cat {file}'".into(),
             4,
             "matches the file of no test",
         ),

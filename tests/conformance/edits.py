@@ -38,9 +38,9 @@ NODE_EDITS = [
     ("a flag of an option dropped", "abort --check-deopts", [(RUNNER, r'options.node_args.append\("--always-turbofan"\)', "pass")]),
     ("a flag of an option added", "abort --worker", [(RUNNER, r"append\(run_worker\)", "extend(['--no-warnings', run_worker])")]),
     ("a variable added", "pseudo-tty", [(RUNNER, "NODE_SKIP_FLAG_CHECK\"]", "NODE_NEW\"]")]),
-    ("a variable of status files changed", "parallel/test-w*", [(RUNNER, r"utils.GuessOS\(\),", "'win32',")]),
+    ("a variable of status files changed", "parallel/test-fs-cp*", [(RUNNER, r"utils.GuessOS\(\),", "'win32',")]),
     ("other files as tests", "fs", [(TESTPY, r"\^test-\.\*\\\.m\?js\$", r"^test-.*\\.mjs$")]),
-    ("other files as tests", "es-module", [(TESTPY, r"\\\.m\?js\$", r"\\.[cm]?js$"), (TESTPY, r"\^test-", "^")]),
+    ("other files as tests", "async-hooks", [(TESTPY, r"\\\.m\?js\$", r"\\.[cm]?js$"), (TESTPY, r"\^test-", "^")]),
     ("a list made by a function", "", [(RUNNER, r"(?s)IGNORED_SUITES = (\[.*?\])", r"IGNORED_SUITES = sorted(\1 + ['parallel'])")]),
 ]
 V8_EDITS = [

@@ -1,7 +1,7 @@
 //! Tests of custom suites with the settings from their source, and their test cases.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_messages::judge::strict_sanitizer_options;
@@ -73,6 +73,35 @@ impl OfTest<'_> {
             },
         }
     }
+}
+
+/// Returns the file that is a test's standard input, if the suite names one and it exists.
+pub fn input(suite: &CustomSuite, test: &CustomTest) -> Option<Arg> {
+    let file = named_input(suite, test)?;
+    is_there(Path::new(&file.resolve(suite.places.root()))).then_some(file)
+}
+
+/// Returns the files that would be the inputs of tests if they existed, relative to the root.
+pub fn absent_inputs(suite: &CustomSuite) -> Vec<PathBuf> {
+    let without = suite
+        .listed
+        .iter()
+        .filter(|test| input(suite, test).is_none());
+    let files = without.filter_map(|test| named_input(suite, test));
+    files.map(|file| file.relative().into()).collect()
+}
+
+fn named_input(suite: &CustomSuite, test: &CustomTest) -> Option<Arg> {
+    let values = OfTest {
+        places: &suite.places,
+        file: test.file.as_ref(),
+        name: &test.name,
+        flags: Vec::new(),
+        files: &[],
+        seed: 0,
+    };
+    // The placeholders that `stdin` may have always have a value.
+    values.path(suite.config.stdin.as_ref()?).ok()?
 }
 
 /// A test of a custom suite whose source was read.
@@ -192,20 +221,18 @@ impl CustomPrepared {
     }
 
     /// Returns how the test's process differs from a plain one, if it does.
-    fn process(&self, values: &OfTest<'_>) -> Result<Option<Box<ProcessSetup>>, TestError> {
+    fn process(&self) -> Option<Box<ProcessSetup>> {
         let config = &self.suite.config;
-        let mut process = ProcessSetup {
+        let process = ProcessSetup {
             streams: config.judge.streams,
             fresh_dir: config.fresh_dir,
+            input: self
+                .suite
+                .test(self.key)
+                .and_then(|test| input(&self.suite, test)),
             ..ProcessSetup::default()
         };
-        if let Some(template) = &config.stdin
-            && let Some(file) = values.path(template)?
-            && is_there(Path::new(&file.resolve(values.root())))
-        {
-            process.input = Some(file);
-        }
-        Ok((process != ProcessSetup::default()).then(|| Box::new(process)))
+        (process != ProcessSetup::default()).then(|| Box::new(process))
     }
 
     /// Returns the expectation of the test. Flags are checked for contradictions only in suites whose engine gets the
@@ -255,7 +282,6 @@ impl PreparedTest for CustomPrepared {
         let (command, replacements) = self.overridden();
         let args = command.args.fill(&values).map_err(no_value_message)?;
         let program = values.program(command)?;
-        let process = self.process(&values)?;
         let slow = context.outcomes.has(Outcomes::SLOW);
         let mut patience = config.timeout_factor;
         if slow {
@@ -308,7 +334,7 @@ impl PreparedTest for CustomPrepared {
             env,
             unset_env: config.unset_env.clone(),
             expected_file,
-            process,
+            process: self.process(),
             reason_patterns: judge.reasons.clone(),
             slow,
             setup: suite.setup.clone().map(Box::new),

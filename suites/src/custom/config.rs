@@ -279,22 +279,13 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
         RawKind::Files => Hole::File,
         RawKind::Gtest | RawKind::List => Hole::Name,
     };
-    // The command of a suite of files may also find the file by the test's name.
     let stdin = raw
         .stdin
         .as_ref()
         .map(|path| parse_path(text, path, expected_holes));
     let stdin = stdin.transpose()?;
-    let names_test = |it: &Template| it.has(key) || it.has(Hole::Name);
-    if !names_test(&command) && !stdin.as_ref().is_some_and(names_test) {
-        let at = raw
-            .command
-            .and_then(|command| command.texts.first().map(|word| word.span().start));
-        let all_same = format!(
-            "the command lacks {{{}}}: all tests of the suite would be the same",
-            key.name()
-        );
-        return Err(Problem::new(at.unwrap_or_default(), all_same));
+    if let Some(written) = &raw.command {
+        check_names_test(written, &command, stdin.as_ref(), key)?;
     }
     if let Some(factor) = raw
         .timeout_factor
@@ -332,13 +323,17 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
         }
     }
     let judge = judge(text, raw.judge, expected_holes)?;
-    let overrides = raw.overrides.iter().map(|table| read_override(text, table));
+    let overrides = raw
+        .overrides
+        .iter()
+        .map(|table| read_override(text, table, stdin.as_ref()));
+    let overrides = overrides.collect::<Result<_, _>>()?;
     Ok(Config {
         kind,
         command,
         stdin,
         fresh_dir: raw.fresh_dir,
-        overrides: overrides.collect::<Result<_, _>>()?,
+        overrides,
         dir: raw.dir.map(Spanned::into_inner).unwrap_or_default(),
         flags: raw.flags,
         env: raw
@@ -369,15 +364,43 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
     })
 }
 
-fn read_override(text: &str, table: &Spanned<RawOverride>) -> Result<Override, Problem> {
+/// Checks that a command or its input differs from test to test. `key` is the placeholder that usually makes it so.
+fn check_names_test(
+    written: &OneOrMany,
+    command: &Template,
+    stdin: Option<&Template>,
+    key: Hole,
+) -> Result<(), Problem> {
+    // The command of a suite of files may also find the file by the test's name.
+    let names_test = |it: &Template| it.has(key) || it.has(Hole::Name);
+    if names_test(command) || stdin.is_some_and(names_test) {
+        return Ok(());
+    }
+    let at = written.texts.first().map_or(0, |word| word.span().start);
+    let message = format!(
+        "the command lacks {{{}}}: all tests of the suite would be the same",
+        key.name()
+    );
+    Err(Problem::new(at, message))
+}
+
+fn read_override(
+    text: &str,
+    table: &Spanned<RawOverride>,
+    stdin: Option<&Template>,
+) -> Result<Override, Problem> {
     let raw = table.get_ref();
-    let command = raw
-        .command
-        .as_ref()
-        .map(|it| parse_command(text, it, FILES_HOLES));
+    let mut command = None;
+    if let Some(written) = &raw.command {
+        let parsed = command.insert(parse_command(text, written, FILES_HOLES)?);
+        check_names_test(written, parsed, stdin, Hole::File)?;
+    } else if raw.replace.is_empty() {
+        let message = "this table changes nothing: set `command` or `replace`";
+        return Err(Problem::new(table.span().start, message));
+    }
     Ok(Override {
         files: FilePatterns::read(&raw.files)?,
-        command: command.transpose()?,
+        command,
         replacements: replacements(&raw.replace)?,
         at: table.span().start,
     })

@@ -410,10 +410,9 @@ impl CustomOpening<'_> {
             config,
             places,
         };
-        if let Some(unused) = suite.unused_override() {
-            let problem = Problem::new(unused.at, "this table matches the file of no test");
-            return Err(problem.located(shown(self.root, &file), &text).into());
-        }
+        suite
+            .check_settings(&text)
+            .map_err(|problem| problem.located(shown(self.root, &file), &text))?;
         Ok(Opened {
             suite: Some(Box::new(Arc::new(suite))),
             status,

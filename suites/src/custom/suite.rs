@@ -3,10 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::syntax::python::Problem;
 use flotilla_messages::{Arg, Program, SetupCommand};
 use flotilla_os::PathExt;
 
-use super::case::CustomPrepared;
+use super::case::{CustomPrepared, absent_inputs, input};
 use super::config::{Config, Override};
 use super::find::CustomTest;
 use super::template::{SuitePlaces, Template, Values};
@@ -90,14 +91,44 @@ impl CustomSuite {
             .is_some_and(|it| table.files.is_match(&it))
     }
 
-    /// Returns an `[[override]]` table that is about no test, if there is one.
-    pub fn unused_override(&self) -> Option<&Override> {
+    /// Checks that the settings fit the files of the tree. `text` is that of the `suite.toml`.
+    ///
+    /// # Errors
+    /// A setting with which tests would silently run otherwise than their author thinks.
+    pub fn check_settings(&self, text: &str) -> Result<(), Problem> {
+        let config = &self.config;
+        let place_of = |word: &str| text.find(word).unwrap_or_default();
         let is_used = |table| {
             self.listed
                 .iter()
                 .any(|test| self.is_overridden(test, table))
         };
-        self.config.overrides.iter().find(|table| !is_used(table))
+        if let Some(table) = config.overrides.iter().find(|table| !is_used(table)) {
+            return Err(Problem::new(
+                table.at,
+                "this table matches the file of no test",
+            ));
+        }
+        if config.stdin.is_some() && !self.listed.iter().any(|test| input(self, test).is_some()) {
+            return Err(Problem::new(place_of("stdin"), "no test has this file"));
+        }
+        if !config.fresh_dir {
+            return Ok(());
+        }
+        for command in self.commands() {
+            for arg in command.args.fill(&self.places).unwrap_or_default() {
+                if let Arg::Text(word) = arg
+                    && Path::new(&word).is_relative()
+                    && self.places.root().join(&word).is_file()
+                {
+                    let message = format!(
+                        "with `fresh-dir`, the file {word} is not found; write {{root}}/{word}"
+                    );
+                    return Err(Problem::new(place_of(&word), message));
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Checks that the commands mean the same on another machine, as far as their words show.
@@ -198,8 +229,9 @@ impl SuiteKind for Arc<CustomSuite> {
         directories
     }
 
-    fn declared_inputs(&self) -> &[PathBuf] {
-        &self.config.inputs
+    fn declared_inputs(&self) -> Vec<PathBuf> {
+        // No test names an input that is absent, but its outcome changes once the file appears.
+        [self.config.inputs.clone(), absent_inputs(self)].concat()
     }
 
     fn source(&self, test: TestRef<'_>) -> Source {

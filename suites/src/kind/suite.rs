@@ -133,8 +133,8 @@ pub trait SuiteKind: fmt::Debug + Send + Sync {
     fn directories(&self) -> Vec<PathBuf>;
 
     /// Returns the further files and directories that the suite says its tests need, relative to the root.
-    fn declared_inputs(&self) -> &[PathBuf] {
-        &[]
+    fn declared_inputs(&self) -> Vec<PathBuf> {
+        Vec::new()
     }
 
     /// Returns a test's source.

@@ -103,21 +103,15 @@ impl<'a> SelectionContext<'a> {
         if is_all && recalled.is_empty() {
             self.check_all()?;
             ignored = self.nested_suites(&directories, &known);
-            for name in ["test", "tests"] {
-                let dir = self.run.root().join(name);
-                if self.test_root.parent() == dir.parent() && dir.join(SUITE_FILE).exists() {
-                    let others = self.run.relative(self.test_root);
-                    ignored.push(format!(
-                        "{name}/{SUITE_FILE} is ignored, because there are suites below {}",
-                        others.display()
-                    ));
-                }
-            }
-            let other = self.run.root().join("tests");
-            if self.test_root == self.run.root().join("test")
-                && any_suite(&other, |dir, _| dir.join(SUITE_FILE).exists())
-            {
+            let [usual, other] = ["test", "tests"].map(|name| self.run.root().join(name));
+            let has_file = |dir: &Path, _: &str| dir.join(SUITE_FILE).exists();
+            if self.test_root == usual && (has_file(&other, "") || any_suite(&other, has_file)) {
                 ignored.push("the suites in tests are ignored, because test has some too; --test-root chooses".into());
+            }
+            if self.test_root == other && has_file(&usual, "") {
+                ignored.push(format!(
+                    "test/{SUITE_FILE} is ignored, because tests has suites"
+                ));
             }
         }
         for text in tests {
@@ -431,13 +425,9 @@ impl<'a> SelectionContext<'a> {
         };
         let entries = self.run.root().list(test_root).map_err(cannot)?;
         let mut entries: Vec<_> = entries.collect::<Result<_, _>>().map_err(cannot)?;
-        // The root has the project's sources and builds too, which nobody would take for suites.
-        if test_root == &**self.run.root() {
-            entries.retain(|it| {
-                self.kinds
-                    .loader(&it.path(), &it.file_name().to_string_lossy())
-                    .is_some()
-            });
+        // The root is the directory of suites only for the sake of these two.
+        if self.run.options.test_root.as_deref() == Some(Path::new("")) {
+            entries.retain(|it| it.file_name() == "test" || it.file_name() == "tests");
         }
         Ok(entries)
     }

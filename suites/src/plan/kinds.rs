@@ -40,7 +40,15 @@ impl Kinds {
             .test_root
             .get_or_insert_with(|| default_test_root(&options.root).into());
         let test_root = options.test_root();
-        let has_own_runner = node::is_root(&options.root) || any_suite(&test_root, is_v8_suite);
+        if custom::is_suite(&test_root, "") && test_root != *options.root {
+            return Err(OpenError::Suite {
+                file: test_root.join(SUITE_FILE),
+                reason: "this directory is taken for the one that contains the suites, so it cannot be a suite itself".into(),
+            });
+        }
+        let is_suite_itself = options.test_root.as_deref() == Some(Path::new(""));
+        let has_own_runner =
+            node::is_root(&options.root) || !is_suite_itself && any_suite(&test_root, is_v8_suite);
         if has_own_runner && let Some(dir) = &options.test262 {
             return Err(OpenError::Option {
                 option: "--test262",
@@ -124,7 +132,7 @@ impl TreeFeatures {
         } else if test262::is_root(root) {
             Some("test262")
         } else {
-            any_suite(&test_root, is_v8_suite).then_some("v8")
+            (test_root != root && any_suite(&test_root, is_v8_suite)).then_some("v8")
         };
         Self {
             takes_node_options: is_node,

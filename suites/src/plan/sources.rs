@@ -30,7 +30,7 @@ impl Products {
             }
             for suite in &tree.suites {
                 sources.directories.extend(suite.kind.directories());
-                let inputs = suite.kind.declared_inputs().iter();
+                let inputs = suite.kind.declared_inputs().into_iter();
                 sources
                     .inputs
                     .extend(inputs.map(|path| run.root().join(path)));

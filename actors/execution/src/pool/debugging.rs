@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::io;
 use std::process::ExitStatus;
 
+use flotilla_messages::Streams;
 use flotilla_messages::TestCase;
 use flotilla_os::interrupts::share_terminal;
 use flotilla_os::process::reaper::ReaperGuard;
@@ -19,6 +20,9 @@ pub enum DebuggingError {
     /// The file that the test runs cannot be put together.
     #[error("cannot put the test together: {0}")]
     Compiled(#[from] ScratchError),
+    /// The test has an input, which the debugger would take for its own commands.
+    #[error("the test reads {0} as its input, and the debugger needs that for its commands")]
+    Input(String),
     /// The setup command of the test fails.
     #[error("the setup command failed: {0}")]
     Setup(ExitStatus),
@@ -46,6 +50,12 @@ pub fn debug(
     builtin: &[OsString],
     reaper: &[OsString],
 ) -> Result<ExitStatus, DebuggingError> {
+    if let Some(process) = &case.process
+        && let Some(input) = &process.input
+        && process.streams != Streams::Terminal
+    {
+        return Err(DebuggingError::Input(input.relative()));
+    }
     let run = RunId::random();
     // Without a reaper, only a debugger that leaves processes behind is a nuisance.
     let _guard = ReaperGuard::spawn(reaper, &run, None, TypedKeys::Left);

@@ -195,7 +195,10 @@ fn difference(
     }
     let file = match &case.expected_file {
         Some(file) => file.relative(),
-        None => "<comments of the test>".into(),
+        None => format!(
+            "the comments of {}",
+            case.source_file().unwrap_or("the test")
+        ),
     };
     flotilla_judge::difference(&case.judge, output, expected, &file)
 }

@@ -253,7 +253,9 @@ impl Block {
                 return None;
             }
             Outcome::Fail
-                if attempt.difference.is_some() && is_about_lines(&self.reason().message) =>
+                if attempt.difference.is_some()
+                    && case.expected_file.is_some()
+                    && is_about_lines(&self.reason().message) =>
             {
                 ("To accept it:", &["--update"][..])
             }

@@ -12,8 +12,8 @@ use std::sync::Arc;
 
 use flotilla_judge::{judge, node, replace};
 use flotilla_messages::{
-    Arg, CompareBy, Event, EventKind, Judge, NodeJudge, NodeTemplate, Outcome, Output, Reporter,
-    RunEnd, Stream, TestCase, TestReport,
+    Arg, CompareBy, Event, EventKind, Judge, NodeJudge, NodeTemplate, Outcome, Output, Program,
+    Reporter, RunEnd, Stream, TestCase, TestReport,
 };
 use flotilla_os::{Access, Destination, PathExt, ReadRoot, WriteRoot};
 
@@ -251,6 +251,11 @@ fn update(case: &TestCase, output: &Output, outcome: Outcome, old: &[u8], root: 
         },
         _ => return Update::None,
     };
+    let is_expected = |arg: &Arg| case.expected_file.as_ref() == Some(arg);
+    let is_run = matches!(&case.program, Program::Shell(program) if is_expected(program));
+    if is_run || case.args.iter().chain(case.input()).any(is_expected) {
+        return Update::Left("its expected file is also its source or its input".into());
+    }
     if output.timed_out {
         return Update::Left("it timed out".into());
     }
