@@ -130,6 +130,9 @@ pub struct Judgement {
     pub why: Option<String>,
 }
 
+/// What a difference has in place of an expected file, before the test's own file, if comments give the expected text.
+pub const COMMENTS_OF: &str = "the comments of ";
+
 /// The maximum size in bytes of the difference between an output and its expected file. A longer one is cut at the end
 /// of a line, and says so.
 pub const MAX_DIFFERENCE: usize = 16 << 10;

@@ -102,7 +102,10 @@ fn comments_give_the_output_and_the_exit_code() {
     ] {
         let test = test.replace(right, wrong);
         tree.file("tests/a.sh", &test);
-        says(&tree.run(&["--update"]), 1, &[shown]);
+        let ran = tree.run(&[]);
+        says(&ran, 1, &[shown]);
+        assert!(!ran.all().contains("--update"), "{}", ran.all());
+        says(&tree.run(&["--update"]), 1, &["No expected files changed"]);
         assert_eq!(text(&tree, "tests/a.sh"), test);
     }
 }

@@ -753,7 +753,7 @@ mod tests {
         assert!(
             judge("compare = 'fuzzy'")
                 .unwrap_err()
-                .contains("expected `lines` or `exact`")
+                .contains("`lines`, `exact`, `filecheck`")
         );
         assert!(
             judge("expected = '{flags}'")

@@ -241,7 +241,7 @@ mod tests {
             (["harness/assert.js", "test/a/a.js"], TEST262),
             (["test/language/a.js", "test/built-ins/a.js"], TEST262),
             (["test/mjsunit/other.status", "mine/suite.toml"], NONE),
-            (["test/suite.toml", "test/testcfg.py"], NONE),
+            (["test/test.status", "test/testcfg.py"], NONE),
             (["harness/assert.js", "tests/a.js"], NONE),
         ] {
             let root = tree(&files);

@@ -84,7 +84,7 @@ pub const CONFIG_11_5: &str = r#"{"arch": "x64", "asan": false, "cfi": false, "c
     "simulator_run": false, "slow_dchecks": false, "tsan": false, "ubsan": false, "use_sanitizer": false,
     "verify_heap": false, "verify_predictable": false}"#;
 
-/// Creates a tree of a version, with a runner that defines nothing of use, and a build whose configuration has the keys
+/// Creates a tree of a version, with a runner that defines nothing and cannot be asked, and a build whose configuration has the keys
 /// `on` set. A tree after V8 13.8 has no runner.
 pub fn tree_of((major, minor): (u32, u32), on: &[&str], files: &[(&str, &str)]) -> TempDir {
     let header = format!("#define V8_MAJOR_VERSION {major}\n#define V8_MINOR_VERSION {minor}\n");
@@ -101,7 +101,7 @@ pub fn tree_of((major, minor): (u32, u32), on: &[&str], files: &[(&str, &str)]) 
     }
     let own = [
         ("include/v8-version.h", header.as_str()),
-        ("tools/testrunner/standard_runner.py", "A = 1\n"),
+        ("tools/testrunner/base_runner.py", "A = 1\n"),
         ("out/build/v8_build_config.json", config.as_str()),
     ];
     let root = tree(&[&own, files].concat());

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::SystemTime;
 
 use flotilla_judge::{FailedAttempt, without_scratch_paths};
+use flotilla_messages::judge::COMMENTS_OF;
 use flotilla_messages::port::work::JudgedRun;
 use flotilla_messages::untrusted::{SHORT, untrusted_lines};
 use flotilla_messages::{
@@ -195,10 +196,7 @@ fn difference(
     }
     let file = match &case.expected_file {
         Some(file) => file.relative(),
-        None => format!(
-            "the comments of {}",
-            case.source_file().unwrap_or("the test")
-        ),
+        None => format!("{COMMENTS_OF}{}", case.source_file().unwrap_or("the test")),
     };
     flotilla_judge::difference(&case.judge, output, expected, &file)
 }

@@ -3,6 +3,7 @@
 use annotate_snippets::{AnnotationKind, Group, Level, Renderer, Snippet};
 use flotilla_judge::hunks;
 use flotilla_messages::confinement::{PEERS_CONFINE, denial};
+use flotilla_messages::judge::COMMENTS_OF;
 use flotilla_messages::name::typed;
 use flotilla_messages::untrusted::with_bytes_shown;
 use flotilla_messages::{Judge, Outcome, Reason, SourceExcerpt, SourceLine, TestName, TestReport};
@@ -253,8 +254,7 @@ impl Block {
                 return None;
             }
             Outcome::Fail
-                if attempt.difference.is_some()
-                    && case.expected_file.is_some()
+                if attempt.difference.as_deref().is_some_and(is_from_file)
                     && is_about_lines(&self.reason().message) =>
             {
                 ("To accept it:", &["--update"][..])
@@ -341,6 +341,11 @@ fn says_it_all(difference: &str, message: &str) -> bool {
 fn expected_file(difference: &str) -> &str {
     let line = difference.lines().nth(1).unwrap_or_default();
     line.trim_start_matches("--- ")
+}
+
+/// Whether a difference is that from a file, which `--update` can write.
+fn is_from_file(difference: &str) -> bool {
+    !expected_file(difference).starts_with(COMMENTS_OF)
 }
 
 fn is_about_stderr(difference: &str) -> bool {
