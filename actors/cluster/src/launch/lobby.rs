@@ -52,7 +52,7 @@ pub struct Lobby {
 }
 
 impl Lobby {
-    /// Opens the port, by default any port of all addresses. Connections wait until [`serve`](Self::serve) is called.
+    /// Opens the port, by default any port of all addresses. Connections wait until the run begins.
     ///
     /// # Errors
     /// The address cannot be bound.
