@@ -199,7 +199,8 @@ impl NodePrepared {
             _ => (class == SuiteClass::WasmAllocation).then_some(5 << 30),
         };
         let has_core_files = System::HOST != System::Windows;
-        let (mut streams, mut input) = (Streams::Files, None);
+        let mut streams = Streams::Files;
+        let mut input = None;
         if class == SuiteClass::Terminal {
             let (path, file) = self.beside("in");
             streams = Streams::Terminal;
