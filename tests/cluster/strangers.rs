@@ -10,6 +10,7 @@ use flotilla_messages::port::status::StatusMessage;
 use flotilla_messages::statement::{LIFETIME, Statement};
 use flotilla_messages::{DatagramKind, Fingerprint, Presence};
 use serde_bytes::ByteBuf;
+use std::collections::BTreeMap;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -37,6 +38,26 @@ fn call(cluster: &Cluster, key: &SigningKey) -> Visitor<StatusMessage> {
         cluster.peers[0].fingerprint,
         cluster.daemon(0).addresses().status,
     )
+}
+
+/// Returns the files of the first peer, without its address book and the temporary file of that. The daemon writes the
+/// book in the background, whenever it learns more of a friend.
+fn stored(cluster: &Cluster) -> [BTreeMap<String, Vec<u8>>; 3] {
+    ["data", "trusted", "barred"].map(|directory| {
+        let mut files = cluster.peers[0].files(directory);
+        files.retain(|name, _| !name.contains("addresses.json") && !name.starts_with('.'));
+        files
+    })
+}
+
+/// Checks that the address book of the first peer has nothing but the true port of the second.
+fn assert_only_the_friend_has_addresses(cluster: &Cluster) {
+    for (key, entry) in cluster.peers[0].home().address_book() {
+        assert_eq!(key, cluster.peers[1].fingerprint);
+        for address in entry.reached.iter().chain(&entry.hinted) {
+            assert_eq!(address.port(), cluster.daemon(1).addresses().status.port());
+        }
+    }
 }
 
 #[actix_rt::test]
@@ -186,10 +207,7 @@ async fn replayed_and_forged_datagrams_change_nothing() {
     let seen = cluster
         .until("heard", 0, 1, |view| view.heard.is_some())
         .await;
-    let files = [
-        cluster.peers[0].files("trusted"),
-        cluster.peers[0].files("data"),
-    ];
+    let before = stored(&cluster);
     let heard = cluster.shown(0).await.heard.unwrap();
     let presence = Presence {
         boot: 1,
@@ -242,13 +260,8 @@ async fn replayed_and_forged_datagrams_change_nothing() {
         (after.address, after.jobs, after.obstacle),
         (seen.address, seen.jobs, None)
     );
-    assert_eq!(
-        [
-            cluster.peers[0].files("trusted"),
-            cluster.peers[0].files("data")
-        ],
-        files
-    );
+    assert_eq!(stored(&cluster), before);
+    assert_only_the_friend_has_addresses(&cluster);
     cluster.end().await;
 }
 
@@ -283,13 +296,15 @@ async fn every_port_refuses_and_records_other_protocols_and_keeps_serving() {
     let cluster = Cluster::start(2).await;
     cluster.befriend(0, 1).await;
     cluster.until_friends(0, 1).await;
-    let files = || ["data", "trusted", "barred"].map(|directory| cluster.peers[0].files(directory));
     let mut polls = Polls::new();
     // The friend's statement takes effect a moment before it is on disk under its name.
-    while !files()[1].contains_key(&format!("{}.statement", cluster.peers[1].fingerprint)) {
+    while !cluster.peers[0]
+        .files("trusted")
+        .contains_key(&format!("{}.statement", cluster.peers[1].fingerprint))
+    {
         assert!(polls.next().await, "its friend's statement is not on disk");
     }
-    let before = files();
+    let before = stored(&cluster);
     let at = cluster.daemon(0).addresses();
     let ports = [at.local.unwrap(), at.work, at.status];
     for port in ports {
@@ -335,6 +350,7 @@ async fn every_port_refuses_and_records_other_protocols_and_keeps_serving() {
             "{port:#?}"
         );
     }
-    assert!(files() == before, "something was written");
+    assert!(stored(&cluster) == before, "something was written");
+    assert_only_the_friend_has_addresses(&cluster);
     cluster.end().await;
 }
