@@ -28,7 +28,7 @@ pub struct Hint {
     pub work_port: u16,
     /// The TCP port of its Status port.
     pub status_port: u16,
-    /// Its addresses, the likeliest first; at most [`MAX_HOSTS`].
+    /// The machine's addresses, the likeliest first; at most [`MAX_HOSTS`].
     pub hosts: Vec<IpAddr>,
 }
 

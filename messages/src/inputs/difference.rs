@@ -28,7 +28,7 @@ pub const MAX_BASES: usize = 64;
 pub struct Base {
     /// The digest of its content.
     pub digest: Digest,
-    /// Its size in bytes.
+    /// The size of the base in bytes.
     pub size: u64,
 }
 

@@ -34,7 +34,7 @@ pub struct Launch<'a> {
     pub wiring: Wiring<'a>,
     /// The file of the tree that is its standard input, unless it has a terminal; `None` for no input.
     pub input: Option<&'a Path>,
-    /// Its working directory; `None` for the root.
+    /// The command's working directory; `None` for the root.
     pub dir: Option<&'a Path>,
     /// Looks at the command if it exceeds its time limit.
     pub inspector: Option<&'a dyn HangInspector>,

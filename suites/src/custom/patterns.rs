@@ -115,7 +115,7 @@ fn directories(text: &str) -> Vec<String> {
 /// Checks a regular expression.
 ///
 /// # Errors
-/// It is invalid, or says nothing as it matches any text.
+/// The pattern is invalid, or says nothing as it matches any text.
 pub fn expression(pattern: &Spanned<String>) -> Result<String, Problem> {
     let message = match pattern_problem(pattern.get_ref()) {
         Some(why) => format!("invalid regular expression: {why}"),

@@ -336,7 +336,7 @@ pub fn can_follow(suite: &NodeSuite, own: &OwnTest) -> bool {
 /// Returns the case of a test that the tree's own runner has described.
 ///
 /// # Errors
-/// Its addon is not built.
+/// The test's addon is not built.
 pub fn follow(
     suite: &NodeSuite,
     own: &OwnTest,

@@ -1,7 +1,7 @@
 //! Asks the tree's own runner about the suites whose Python is not known in full.
 //!
-//! Its [`Answer`] then decides which instances a test has, and what their commands and expectations are. Our own reading
-//! of such a suite still tells which tests a status file skips, and which files other machines need.
+//! The runner's [`Answer`] then decides which instances a test has, and what their commands and expectations are. Our own
+//! reading of such a suite still tells which tests a status file skips, and which files other machines need.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -193,7 +193,7 @@ impl Launchers {
             let mut stream = self.greeted(start, tell).await?;
             match begin(&mut *stream).await {
                 Ok(()) => return Ok(stream),
-                // It may come back. The next wait for a pilot ends when Slurm tells why it has left.
+                // The pilot may come back. The next wait for one ends when Slurm tells why it has left.
                 Err(error) if start.connects() => {
                     log::debug!("a worker has left: {error}");
                 }

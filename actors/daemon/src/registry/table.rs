@@ -25,9 +25,9 @@ pub struct PeerRecord {
     pub peer: Option<Peer>,
     /// Why it is no longer on the network; `None` if it is, or never was.
     pub gone: Option<Why>,
-    /// Its name and addresses, as they are kept on disk. Only a key that is or was trusted has any.
+    /// The peer's name and addresses, as they are kept on disk. Only a key that is or was trusted has any.
     pub entry: AddressEntry,
-    /// Its latest hint since this daemon has started; verified.
+    /// The peer's latest hint since this daemon has started; verified.
     pub hint: Option<SignedHint>,
     /// The address of its current or last link, and its Hello there.
     pub hello: Option<(SocketAddr, Hello)>,

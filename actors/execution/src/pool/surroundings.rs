@@ -27,9 +27,9 @@ pub(super) struct Surroundings {
     output_file: PathBuf,
     /// What is typed, if it gets a terminal.
     typed: Vec<u8>,
-    /// Its standard input, if it gets no terminal.
+    /// The test's standard input, if it gets no terminal.
     input: Option<PathBuf>,
-    /// Its working directory, if that is not the root.
+    /// The test's working directory, if that is not the root.
     dir: Option<PathBuf>,
 }
 
