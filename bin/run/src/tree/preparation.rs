@@ -1,12 +1,11 @@
 //! What some options need of the machine before a test runs: Valgrind's script, and directories.
 
-use std::io;
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::{ExitCode, with_bytes_shown};
-use flotilla_os::process::RunId;
 use flotilla_os::process::scratch::short_temp_dir;
-use flotilla_os::{Access, PathExt, ReadRoot};
+use flotilla_os::{PathExt, ReadRoot};
 use flotilla_suites::TreeFeatures;
 
 use crate::request::Invocation;
@@ -113,12 +112,14 @@ pub fn temp_dir(
         .map_err(|source| PreparationError::TempDir(path, source))
 }
 
+/// Checks that a file can be written in a directory. Returns the directory's path without links.
 fn try_writing(dir: &Path, root: &ReadRoot) -> io::Result<PathBuf> {
-    let trial = root.destination(&dir.join(format!("flotilla-trial-{}", RunId::random())));
-    // Permissions do not tell: root has them all, even in /proc.
-    trial.replace(b"x", Access::Usual)?;
-    trial.remove()?;
-    Ok(trial.path().parent().unwrap_or(dir).to_owned())
+    let dir = root.directory_destination(dir);
+    dir.check()?;
+    // Permissions do not tell: root has them all, even in /proc. The file has no name, because no reaper runs yet that
+    // would remove it after SIGKILL.
+    tempfile::tempfile_in(dir.path())?.write_all(b"x")?;
+    Ok(dir.path().to_owned())
 }
 
 #[cfg(test)]
