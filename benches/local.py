@@ -199,18 +199,4 @@ def test262(options, _work):
     yield Row(what, median(1, lambda: seconds(command, SOME_FAIL)), "s")
 
 
-def warm(options, work):
-    """test262 on node with --warm, against xargs"""
-    root = need(options.test262, "--test262")
-    node = need(shutil.which("node"), "node")
-    area = "built-ins/Array/of" if options.quick else "built-ins/Array/prototype/map"
-    ours = on_tree(options.runner, root, *RUN_ALL, "--no-history", "--no-network", "--shell", node, area)
-    run([*ours, "--keep-compiled", work / "kept"], SOME_FAIL)
-    files = [file for file in sorted((work / "kept").rglob("*.js")) if file.stem.endswith((".default", ".strict", ".module"))]
-    floor = xargs(work, node, [["--no-warnings", "--experimental-vm-modules", str(file)] for file in files])
-    # xargs exits with 123 if a test fails. It stops early only with other codes.
-    yield ratio(f"{len(files)} runs of test262 on node with `--warm 500`, against `xargs -P2`", options.runs(2),
-                lambda: seconds([*ours, "--warm=500"], SOME_FAIL), lambda: seconds(floor, (0, 123), root), target=0.25)
-
-
-BENCHMARKS = [mjsunit, start, list_v8, list_test262, list_node, one_node_test, test262, warm]
+BENCHMARKS = [mjsunit, start, list_v8, list_test262, list_node, one_node_test, test262]

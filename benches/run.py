@@ -14,6 +14,7 @@ import tempfile
 from pathlib import Path
 
 import against
+import engines
 import failures
 import local
 import peers
@@ -22,7 +23,7 @@ from measuring import Failed, Lacking, run
 HERE = Path(__file__).resolve().parent
 BEGIN = "<!-- The table begins: benches/run.py --write -->"
 END = "<!-- The table ends. -->"
-CURRENT = local.BENCHMARKS + peers.BENCHMARKS + failures.BENCHMARKS
+CURRENT = local.BENCHMARKS + engines.BENCHMARKS + peers.BENCHMARKS + failures.BENCHMARKS
 
 
 def path(text):
@@ -41,6 +42,7 @@ def parse_options():
         help="a tree of V8 9.2 or later (FLOTILLA_V8_TREES); of several, the last one runs mjsunit")
     add("--test262", type=path, default=os.environ.get("FLOTILLA_TEST262"), metavar="TREE", help="(FLOTILLA_TEST262)")
     add("--node", type=path, default=os.environ.get("FLOTILLA_NODE_TREE"), metavar="TREE", help="with a build (FLOTILLA_NODE_TREE)")
+    add("--quickjs", type=path, nargs=2, metavar=("TREE", "BUILD"), help="quickjs-ng, and the directory of its run-test262 and quickjs-warm")
     add("--rebuilt", type=path, nargs=2, metavar="ENGINE", help="an engine before and after a change of one function")
     add("--runner", type=path, default=HERE.parent / "target/release/runner", help="default: target/release/runner")
     add("--peerd", type=path, help="default: beside the runner")

@@ -36,6 +36,19 @@ impl Paths for Option<PathBuf> {
     }
 }
 
+/// An option whose value is optional. A layer has it only with a value; without one, it is read from the command line.
+impl Paths for Option<Option<PathBuf>> {
+    type Texts = Option<String>;
+
+    fn texts(&self) -> Self::Texts {
+        self.as_ref()?.texts()
+    }
+
+    fn from_texts(texts: Self::Texts) -> Option<Self> {
+        Some(<Option<PathBuf>>::from_texts(texts)?.map(Some))
+    }
+}
+
 impl Paths for Vec<PathBuf> {
     type Texts = Vec<String>;
 

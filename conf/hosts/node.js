@@ -74,6 +74,8 @@ if (typeof Deno === "object") {
   define(globalThis, Symbol.for("Deno.isUnloadDispatched"), true);
 }
 
+// In a warm engine, this is the context of the running test.
+let realm;
 const modules = new Map();
 let linking = Promise.resolve();
 
@@ -84,13 +86,14 @@ function moduleAt(file, type) {
   const text = fs.readFileSync(file, "utf8");
   let module;
   if (type === "json") {
-    const value = JSON.parse(text);
-    module = new vm.SyntheticModule(["default"], function () { this.setExport("default", value); }, { identifier: file });
+    const value = (realm ? vm.runInContext("JSON", realm) : JSON).parse(text);
+    module = new vm.SyntheticModule(["default"], function () { this.setExport("default", value); }, { identifier: file, context: realm });
   } else if (type !== undefined) {
     throw new TypeError(`there are no modules of the type ${type}`);
   } else {
     module = new vm.SourceTextModule(text, {
       identifier: file,
+      context: realm,
       importModuleDynamically: importer(file),
       initializeImportMeta(meta) { meta.url = require("url").pathToFileURL(file).href; },
     });
@@ -264,22 +267,26 @@ function evaluate(source, file, place) {
 
 function runModule(file, harness, mark) {
   run(file, harness);
+  isModuleWaiting = true;
+  process.on("beforeExit", end);
+  startModule(file, () => { isModuleWaiting = false; mark(); }, fail);
+}
+
+function startModule(file, onEnd, onError) {
   let module;
   try {
     module = moduleAt(file);
   } catch (error) {
-    fail("parse", error);
+    return onError("parse", error);
   }
-  isModuleWaiting = true;
-  process.on("beforeExit", end);
   link(module).then(
-    () => module.evaluate().then(() => { isModuleWaiting = false; mark(); }, (error) => fail("runtime", error)),
-    (error) => fail("resolution", error),
+    () => module.evaluate().then(onEnd, (error) => onError("runtime", error)),
+    (error) => onError("resolution", error),
   );
 }
 
 // --warm: see [warm] in node.toml.
-function serve() {
+async function serve() {
   const line = Buffer.alloc(8192);
   for (;;) {
     let length = 0;
@@ -289,28 +296,33 @@ function serve() {
       length += count;
     } while (line[length - 1] !== 10);
     const [, number, file] = /^(\d+) (.*)/.exec(line.toString("utf8", 0, length));
-    const code = runInRealm(...vm.runInThisContext(fs.readFileSync(file, "utf8")));
-    say(1, `Flotilla:Done:${number}:${code}\n`);
+    let exitCode = 0;
+    const onError = (phase, error) => { report(phase, error); exitCode = 1; };
+    startInRealm(onError, ...vm.runInThisContext(fs.readFileSync(file, "utf8")));
+    // All promise jobs run before this one is resolved.
+    await new Promise(setImmediate);
+    say(1, `Flotilla:Done:${number}:${exitCode}\n`);
   }
 }
 
 const harnesses = new Map();
 
-// Returns the exit code that the test would have had.
-function runInRealm(file, harness, test) {
-  const realm = vm.createContext(dontContextify ?? Object.create(null), { microtaskMode: "afterEvaluate" });
+// After a module, `source` is the script that marks its end.
+function startInRealm(onError, goal, file, harness, source) {
+  const context = (realm = vm.createContext(dontContextify ?? Object.create(null)));
+  const options = { displayErrors: false };
+  modules.clear();
   let phase = "runtime";
   try {
-    install(vm.runInContext("globalThis", realm), realm, file);
+    install(vm.runInContext("globalThis", context), context, file);
     if (!harnesses.has(harness)) harnesses.set(harness, new vm.Script(harness, { filename: "harness" }));
-    harnesses.get(harness).runInContext(realm, { displayErrors: false });
+    harnesses.get(harness).runInContext(context, options);
     phase = "parse";
-    const script = new vm.Script(test, { filename: file });
+    const script = new vm.Script(source, { filename: file, importModuleDynamically: importer(file) });
     phase = "runtime";
-    script.runInContext(realm, { displayErrors: false });
-    return 0;
+    if (goal === "module") startModule(file, () => script.runInContext(context, options), onError);
+    else script.runInContext(context, options);
   } catch (error) {
-    report(phase, error);
-    return 1;
+    onError(phase, error);
   }
 }

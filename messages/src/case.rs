@@ -3,10 +3,10 @@
 //! A [`TestCase`] names no absolute path, so that it means the same on every machine: an [`Arg`] becomes a word of the
 //! command only where the test runs. [`TestContent`] is the part of a case that decides its outcome.
 
+use crate::warm::WarmRun;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::num::NonZeroU32;
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
@@ -625,35 +625,6 @@ fn path_of(arg: &Arg) -> Option<&String> {
     }
 }
 
-/// How a test runs in a warm engine (`--warm`): one process for several tests, each in a realm of its own. Only a pass
-/// counts from there.
-///
-/// The engine reads lines `NUMBER PATH` from standard input. For each it runs that file, and then prints the line
-/// `Flotilla:Done:NUMBER:CODE` on standard output. CODE is the exit code that the test would have had alone.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WarmRun {
-    /// The arguments that start the engine.
-    pub args: Vec<Arg>,
-    /// The test's file. Its harness file is the program that reads the lines.
-    pub recipe: Recipe,
-    /// The number of tests after which the engine is replaced.
-    pub tests: NonZeroU32,
-    /// Whether a pass is checked in a process of its own.
-    pub checked: bool,
-}
-
-/// Splits the output of a warm engine into that of the test with this number, and its exit code. `None` if the answer
-/// is not complete.
-pub fn warm_answer(stdout: &[u8], number: u32) -> Option<(&[u8], i32)> {
-    let lines = stdout.strip_suffix(b"\n")?;
-    let marker = format!("Flotilla:Done:{number}:");
-    let at = lines
-        .windows(marker.len())
-        .rposition(|text| text == marker.as_bytes())?;
-    let code = std::str::from_utf8(&lines[at + marker.len()..]).ok()?;
-    Some((&lines[..at], code.parse().ok()?))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -716,22 +687,6 @@ mod tests {
         other.expectation = case(7).expectation;
         other.expectation.reason = Some("a comment".into());
         assert_eq!(content, TestContent::new(&other));
-    }
-
-    #[test]
-    fn an_answer_is_the_last_line_and_has_the_number_of_its_test() {
-        assert_eq!(
-            warm_answer(b"a\nbFlotilla:Done:7:1\n", 7),
-            Some((&b"a\nb"[..], 1))
-        );
-        for other in [
-            "Flotilla:Done:7:0",
-            "Flotilla:Done:77:0\n",
-            "Flotilla:Done:7:0\nmore\n",
-            "Flotilla:Done:7:\n",
-        ] {
-            assert_eq!(warm_answer(other.as_bytes(), 7), None, "{other}");
-        }
     }
 
     #[test]

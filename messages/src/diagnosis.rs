@@ -22,8 +22,8 @@ pub struct Diagnosis {
     pub stacks: Option<Stacks>,
     /// How the test does on the [`Baseline`].
     pub baseline: Option<Comparison>,
-    /// How a warm engine has crashed at its end, after other tests. This attempt only brings the news.
-    pub warm_crash: Option<String>,
+    /// Why the results of a warm engine are doubtful, such as a crash at its end. This attempt only brings the news.
+    pub warm_doubt: Option<String>,
 }
 
 impl Diagnosis {
@@ -36,8 +36,8 @@ impl Diagnosis {
         if let Some(stacks) = &mut self.stacks {
             stacks.text = untrusted_lines(&stacks.text, MAX_STACKS);
         }
-        if let Some(crash) = &mut self.warm_crash {
-            *crash = untrusted_lines(&*crash, MAX_EXCERPT);
+        if let Some(doubt) = &mut self.warm_doubt {
+            *doubt = untrusted_lines(&*doubt, MAX_EXCERPT);
         }
     }
 

@@ -54,11 +54,12 @@ pub mod statement;
 mod system;
 pub mod ticket;
 pub mod untrusted;
+pub mod warm;
 pub mod wire;
 
 pub use case::{
     Arg, CaseId, Expectation, LeaseId, MarkedFlaky, ProcessSetup, Program, SetupCommand, Streams,
-    Supplied, TestCase, TestContent, Trial, WarmRun,
+    Supplied, TestCase, TestContent, Trial,
 };
 pub use confinement::Extent;
 pub use datagram::{Datagram, DatagramError, DatagramKind, Presence};
@@ -95,6 +96,7 @@ pub use run::{
 pub use ssh_host::SshHost;
 pub use system::System;
 pub use untrusted::{untrusted_lines, untrusted_text, with_bytes_shown};
+pub use warm::WarmRun;
 
 /// The environment variable with the secret by which workers join a run. No test inherits it.
 pub const JOIN_SECRET_VARIABLE: &str = "FLOTILLA_JOIN_SECRET";

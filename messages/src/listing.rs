@@ -3,7 +3,7 @@
 //! The suites know which command lists their tests, but start no process. The program that uses them supplies a
 //! [`ListRunner`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::ffi::OsString;
 use std::fmt;
 use std::num::NonZeroU32;
@@ -21,6 +21,12 @@ use crate::outcome::{Captured, Exit, Memory, Output};
 pub trait Cases: Send + Sync {
     /// The tests to run, in starting order, found while the iterator advances.
     fn entries(&self) -> Box<dyn Iterator<Item = Entry> + Send + '_>;
+
+    /// Some or all of the [entries](Self::entries) of the tests with these full names, if they can be found sooner than by
+    /// listing all.
+    fn entries_named(&self, _names: &HashSet<&str>) -> Vec<Entry> {
+        Vec::new()
+    }
 
     /// Everything needed to run one test.
     ///
@@ -237,6 +243,15 @@ pub trait ListRunner: fmt::Debug + Send + Sync {
     /// # Errors
     /// The reason why it could not be started.
     fn run(&self, command: &ListCommand) -> Result<ListOutput, StartError>;
+
+    /// Starts a command as a [warm engine](crate::warm), and gives it these files in turn. Returns the output of each, and
+    /// last that of the engine's end. The limits of the command hold for each file.
+    ///
+    /// # Errors
+    /// The reason why a file has no output.
+    fn run_warm(&self, _: &ListCommand, _files: &[PathBuf]) -> Result<Vec<Output>, StartError> {
+        Err("cannot be checked in the sandbox".into())
+    }
 }
 
 /// The reason why a test is skipped. Formats as `rule 'a*' (ALWAYS), test/s/s.status:3`.

@@ -306,7 +306,7 @@ pub struct Output {
     /// Whether it is that of an earlier run, from the action cache of `--remote`. Never taken from another machine.
     #[serde(skip)]
     pub cached: bool,
-    /// Set if the test has passed in a warm engine, unless a check agreed with that.
+    /// Set if the output is from a warm engine, or contradicts one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warmth: Option<Warmth>,
     /// What was found out afterwards, if the process failed unexpectedly.
@@ -319,7 +319,7 @@ pub struct Output {
 pub enum Warmth {
     /// The output comes from a warm engine.
     Warm,
-    /// The test passed in a warm engine, but not in the process that this output is from.
+    /// The test ended as expected in a warm engine, but not in the process that this output is from.
     Refuted,
 }
 

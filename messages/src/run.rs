@@ -170,7 +170,7 @@ pub struct Counts {
     pub leaked: u64,
     /// Those of `expected` that did not run, because they passed in an earlier run with the same inputs.
     pub cached: u64,
-    /// Those of `expected` that passed in a warm engine, and did not run in a process of their own.
+    /// Those of `expected` that ran in a warm engine, and did not run in a process of their own.
     pub warm: u64,
     /// Tests with an unexpected outcome of any kind.
     pub unexpected: u64,

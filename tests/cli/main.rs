@@ -46,6 +46,7 @@ mod suite_settings;
 mod suite_toml;
 mod test262;
 mod truth;
+mod warm;
 mod watch;
 mod words;
 

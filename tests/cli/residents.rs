@@ -1,4 +1,4 @@
-//! The fork server of the built-in shell, and warm engines, through the real binary.
+//! The fork server of the built-in shell, through the real binary.
 
 #![cfg(target_os = "linux")]
 
@@ -7,9 +7,9 @@ use std::fs;
 
 use rustix::process::{Pid, Signal, kill_process};
 use support::test262::checkout;
-use support::{Fixture, Ran, json, until};
+use support::{Fixture, Ran, until};
 
-const ONE_BY_ONE: [&str; 5] = [
+pub const ONE_BY_ONE: [&str; 5] = [
     "-j1",
     "-pverbose",
     "--no-history",
@@ -18,7 +18,7 @@ const ONE_BY_ONE: [&str; 5] = [
 ];
 
 /// Returns a checkout with these tests in `own`, which run once each, in this order.
-fn with(tests: &[&str]) -> Fixture {
+pub fn with(tests: &[&str]) -> Fixture {
     let tree = checkout();
     for (number, code) in tests.iter().enumerate() {
         tree.file(
@@ -34,14 +34,14 @@ fn run(tree: &Fixture, args: &[&str]) -> Ran {
 }
 
 /// Returns what follows `prefix` in the lines that have it.
-fn after(ran: &Ran, prefix: &str) -> Vec<String> {
+pub fn after(ran: &Ran, prefix: &str) -> Vec<String> {
     ran.stdout()
         .lines()
         .filter_map(|line| Some(line.split_once(prefix)?.1.to_owned()))
         .collect()
 }
 
-fn distinct(values: Vec<String>) -> usize {
+pub fn distinct(values: Vec<String>) -> usize {
     BTreeSet::from_iter(values).len()
 }
 
@@ -198,201 +198,4 @@ fn a_killed_server_is_no_verdict_and_a_killed_runner_leaves_no_fork() {
         after(&Ran(runner.wait_with_output().unwrap()), " default: "),
         ["pass", "pass"]
     );
-}
-
-/// An engine whose tests are shell scripts. `$WARM` is set in a warm one. Its files have the path of the test, and then
-/// the mark, which it needs only to answer the trials.
-fn shell_host(tree: &Fixture) -> [&'static str; 4] {
-    tree.program(
-        "engine",
-        r#"#!/bin/sh
-[ "$1" = --warm ] && exec /bin/sh "$2"
-grep -q throw "$1" && exit 1
-test=$(head -n 1 "$1")
-exec 2>&-
-/bin/sh -c "$(tail -n 1 "$test")" && echo Test262:End
-"#,
-    );
-    tree.file(
-        "host.toml",
-        r#"can-block = true
-error = '(?P<type>Oops)'
-script = { args = ["%{compiled}"], file = "%{quoted-path}\n%{mark}" }
-[warm]
-args = ["--warm", "%{compiled-harness}"]
-harness = '''while read -r number file; do
-  WARM=$$ sh -c "$(tail -n 1 "$(head -n 1 "$file")")" && echo Test262:End
-  echo Flotilla:Done:$number:$?
-done'''
-file = "%{quoted-path}\n%{mark}"
-"#,
-    );
-    ["--shell", "./engine", "--host", "host.toml"]
-}
-
-fn run_warm(tree: &Fixture, args: &[&str]) -> Ran {
-    let mut command = tree.command(&[&ONE_BY_ONE[..], &shell_host(tree), args, &["own"]].concat());
-    Ran(command.current_dir(tree.root()).output().unwrap())
-}
-
-#[test]
-fn only_a_pass_counts_from_a_warm_engine() {
-    let tree = with(&[
-        "echo engine=$WARM",
-        "[ -z $WARM ]",
-        "exit 1",
-        "[ -z $WARM ] || kill -KILL $WARM",
-        "[ -z $WARM ] || sleep 1000",
-        "[ -z $WARM ] || yes",
-        "true # $262.agent",
-        "echo engine=$WARM",
-        "echo engine=$WARM",
-    ]);
-    let ran = run_warm(
-        &tree,
-        &[
-            "--warm=100",
-            "--warm-check=0",
-            "--timeout=2",
-            "--json-test-results=results",
-        ],
-    );
-    let warm = "pass; warm";
-    let cold = "pass";
-    assert_eq!(
-        after(&ran, " default: "),
-        [warm, cold, "FAIL", cold, cold, cold, cold, warm, warm],
-        "{}",
-        ran.all()
-    );
-    assert_eq!(distinct(after(&ran, "engine=")), 2);
-    assert!(
-        ran.stdout()
-            .contains("9 tests: 8 passed (3 warm), 1 failed"),
-        "{}",
-        ran.all()
-    );
-    assert_eq!(
-        json(&tree.path("results"))["warm"]["default"]["test262/own"]
-            .as_array()
-            .unwrap()
-            .len(),
-        3
-    );
-    until("all processes have ended", || tree.processes().is_empty());
-}
-
-#[test]
-fn the_output_of_a_warm_engine_that_does_not_start_is_not_lost() {
-    let tree = with(&["true"]);
-    let words = [&ONE_BY_ONE[..], &shell_host(&tree), &["--warm=10", "own"]].concat();
-    let host = fs::read_to_string(tree.path("host.toml")).unwrap();
-    tree.file(
-        "host.toml",
-        host.replace("while read", "echo no realms here >&2; exit 1; while read"),
-    );
-    let ran = Ran(tree
-        .command(&words)
-        .current_dir(tree.root())
-        .env("FLOTILLA_LOG", "info")
-        .output()
-        .unwrap());
-    assert_eq!(after(&ran, " default: "), ["pass"], "{}", ran.all());
-    for text in ["no realms here", "--warm has saved nothing"] {
-        assert!(ran.stderr().contains(text), "{}", ran.all());
-    }
-}
-
-#[test]
-fn tests_in_a_row_that_kill_their_engines_do_not_end_warm_running() {
-    let mut tests = ["[ -z $WARM ] || kill -KILL $WARM"; 9];
-    tests[0] = "true";
-    tests[8] = "true";
-    let ran = run_warm(&with(&tests), &["--warm=100", "--warm-check=0"]);
-    assert!(
-        ran.stdout().contains("9 tests: 9 passed (2 warm)"),
-        "{}",
-        ran.all()
-    );
-}
-
-#[test]
-fn a_warm_pass_does_not_erase_a_known_failure() {
-    let tree = with(&["[ -n \"$WARM\" ]"]);
-    let run = |args: &[&str]| {
-        let mut command = tree.command(&[&shell_host(&tree)[..], args, &["own"]].concat());
-        Ran(command.current_dir(tree.root()).output().unwrap())
-    };
-    assert_eq!(run(&[]).code(), Some(1));
-    assert_eq!(run(&["--warm=10", "--warm-check=0"]).code(), Some(0));
-    for option in [
-        "--rerun-failed",
-        "--conformance=table.md",
-        "--write-expectations=list.txt",
-    ] {
-        let ran = run(&[option, "--warm=10", "--warm-check=0"]);
-        assert!(ran.stdout().contains("1 failed"), "{}", ran.all());
-        assert!(
-            ran.stderr().contains("--warm has no effect with"),
-            "{}",
-            ran.all()
-        );
-    }
-}
-
-#[test]
-fn an_engine_is_replaced_after_its_number_of_tests() {
-    let ran = run_warm(
-        &with(&["echo engine=$WARM"; 5]),
-        &["--warm=2", "--warm-check=0"],
-    );
-    assert_eq!(distinct(after(&ran, "engine=")), 3, "{}", ran.all());
-}
-
-#[test]
-fn one_difference_ends_warm_running() {
-    let tree = with(&["true", "[ -n \"$WARM\" ]", "[ -z $WARM ] || touch ran-warm"]);
-    let ran = run_warm(&tree, &["--warm=100", "--warm-check=100"]);
-    assert_eq!(
-        after(&ran, " default: "),
-        ["pass", "FAIL", "pass"],
-        "{}",
-        ran.all()
-    );
-    assert!(
-        ran.stdout()
-            .contains("Warm running was ended: test262/own/t1 (default) passed warm"),
-        "{}",
-        ran.all()
-    );
-    assert!(!tree.path("ran-warm").exists());
-}
-
-#[test]
-fn the_built_in_shell_needs_no_warming() {
-    let tree = checkout();
-    support::says(
-        &tree.run(&["--warm", "language/import"]),
-        0,
-        &["--warm has no effect"],
-    );
-}
-
-#[test]
-#[ignore = "needs node"]
-fn real_engines_have_the_same_verdicts_warm() {
-    let tree = checkout();
-    let node = which::which("node").unwrap();
-    let verdicts = |args: &[&str]| {
-        let ran =
-            tree.run(&[&ONE_BY_ONE[..4], &["--shell", node.to_str().unwrap()], args].concat());
-        after(&ran, " default")
-            .into_iter()
-            .map(|it| (it.replace("; warm", ""), it.ends_with("; warm")))
-            .unzip::<_, _, Vec<_>, Vec<_>>()
-    };
-    let cold = verdicts(&[]);
-    let warm = verdicts(&["--warm=10", "--warm-check=0"]);
-    assert_eq!(cold.0, warm.0);
-    assert!(warm.1.contains(&true) && !cold.1.contains(&true));
 }

@@ -801,3 +801,62 @@ fn reports_name_halves() {
         "{text}"
     );
 }
+
+#[test]
+fn one_mode_runs_each_file_once_and_writes_nothing_of_the_other_mode() {
+    let tree = checkout();
+    let tests = ["fail", "only-strict", "pass"].map(|name| format!("built-ins/Array/{name}"));
+    let mut words = vec!["--one-mode", "--write-expectations=known.txt"];
+    words.extend(tests.iter().map(String::as_str));
+    let (ran, found) = outcomes(&tree, &words);
+    let strict: Vec<bool> = found.keys().map(|name| name.ends_with(" strict")).collect();
+    assert_eq!(strict, [false, true, false], "{}", ran.all());
+    support::says(&ran, 1, &["+ test262/built-ins/Array/fail default FAIL"]);
+}
+
+#[test]
+fn the_projects_list_is_written_without_its_name_and_takes_over_an_imported_one() {
+    let tree = checkout();
+    let run = |words: &[&str]| {
+        tree.subcommand(&[&["built-ins/Array/fail", "language/parse-not"], words].concat())
+    };
+    let lists = |lists: &str| tree.file("runner.toml", format!("expectations = [{lists}]"));
+    tree.file(
+        "test262_errors.txt",
+        "test262/test/built-ins/Array/fail.js:4: Test262Error: no\n\
+         test262/test/built-ins/Array/fail.js:4: strict mode: Test262Error: no\n",
+    );
+    tree.file("own.txt", "# Ours.\n");
+    lists("'test262_errors.txt', 'own.txt'");
+    support::says(
+        &run(&["--write-expectations"]),
+        1,
+        &["own.txt for 1 test", "1 test of imported lists"],
+    );
+    lists("'own.txt'");
+    support::says(&run(&[]), 0, &["4 known failures"]);
+
+    lists("'test262_errors.txt'");
+    support::says(
+        &run(&["--write-expectations"]),
+        1,
+        &["wrote 2 tests to known-failures.txt"],
+    );
+    support::says(
+        &run(&["--write-expectations"]),
+        2,
+        &["will not replace known-failures.txt"],
+    );
+}
+
+#[test]
+fn a_word_that_names_tests_is_no_list_to_write() {
+    let tree = checkout();
+    let test = "test/built-ins/Array/pass.js";
+    let source = support::runs::text(&tree, test);
+    for word in ["built-ins/Array", "only-strict", test] {
+        let ran = tree.subcommand(&["language/parse", "--write-expectations", word]);
+        support::says(&ran, 2, &["which names tests"]);
+    }
+    assert_eq!(support::runs::text(&tree, test), source);
+}

@@ -10,6 +10,7 @@ import argparse
 import collections
 import json
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -54,7 +55,10 @@ def main():
             with open(host, "w") as file:
                 file.write(f"can-block = true\nerror = '{ERRORS[shell]}'\nprelude-text = '{PRELUDE}'\n{SCRIPT}")
             by_hand, _ = verdicts(args, tests, work, "--shell", shell, "--host", host)
-            probed, skipped = verdicts(args, tests, work, "--shell", shell)
+            # Under its own name, a shell might get a shipped host.
+            unknown = os.path.join(work, "unknown")
+            os.symlink(shutil.which(shell), unknown)
+            probed, skipped = verdicts(args, tests, work, "--shell", unknown)
         differing = [half for half in by_hand if probed.get(half) != by_hand[half] and half[0] not in skipped]
         print(f"{shell}: {len(probed)} halves ran, {sum(probed.values())} passed, {len(differing)} different")
         for reason, count in collections.Counter(skipped.values()).most_common():

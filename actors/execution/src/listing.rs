@@ -2,12 +2,14 @@
 
 use std::ffi::OsString;
 use std::fmt;
+use std::path::PathBuf;
 use std::time::Duration;
 
-use flotilla_messages::{ListCommand, ListOutput, ListRunner, StartError};
+use flotilla_messages::warm::WarmError;
+use flotilla_messages::{ListCommand, ListOutput, ListRunner, Output, StartError};
 use flotilla_os::process::reaper::ReaperGuard;
 use flotilla_os::process::{
-    Ended, Launch, Launcher, Limits, Orphans, RunId, StopStage, StopSwitch, Worker,
+    Ended, Launch, Launcher, Limits, Orphans, Resident, RunId, StopStage, StopSwitch, Worker,
 };
 use flotilla_os::terminal::TypedKeys;
 
@@ -35,7 +37,7 @@ impl ListProcesses {
         Self { launcher, reaper }
     }
 
-    fn run_guarded(&self, command: &ListCommand, run: &RunId) -> Result<ListOutput, StartError> {
+    fn run_once(&self, command: &ListCommand, run: &RunId) -> Result<ListOutput, StartError> {
         let term_before = TERM_BEFORE.min(command.timeout / 4);
         let limits = Limits {
             timeout: command.timeout - term_before,
@@ -45,9 +47,7 @@ impl ListProcesses {
         };
         let marker = run.value(LeaseId(0));
         let launch = Launch::plain(&command.argv, &command.env, &command.unset_env, &marker);
-        let prepared = Worker::new().and_then(|worker| Ok((worker, StopSwitch::new()?)));
-        let (mut worker, switch) =
-            prepared.map_err(|error| format!("cannot prepare for running processes: {error}"))?;
+        let (mut worker, switch) = new_worker()?;
         // A list that is cut off is useless.
         let end = |_: &[u8]| switch.stop(StopStage::Kill);
         let mut long_out = end;
@@ -67,10 +67,37 @@ impl ListProcesses {
         }
         Ok(output.into())
     }
-}
 
-impl ListRunner for ListProcesses {
-    fn run(&self, command: &ListCommand) -> Result<ListOutput, StartError> {
+    fn serve(
+        &self,
+        command: &ListCommand,
+        files: &[PathBuf],
+        run: &RunId,
+    ) -> Result<Vec<Output>, StartError> {
+        let limits = Limits {
+            timeout: command.timeout,
+            grace: None,
+            abort: false,
+            cap: command.max_output,
+        };
+        let marker = run.value(LeaseId(0));
+        let launch = Launch::plain(&command.argv, &command.env, &command.unset_env, &marker);
+        let (mut worker, switch) = new_worker()?;
+        let mut engine = Resident::start(&self.launcher, launch).map_err(WarmError::from)?;
+        let mut outputs = Vec::new();
+        for file in files {
+            outputs.push(worker.run_warm(&mut engine, file, limits, &switch)?);
+        }
+        let end = worker.retire(engine, limits, &switch);
+        outputs.push(end.ok_or("does not end with its input")?);
+        Ok(outputs)
+    }
+
+    /// Calls `work`, whose processes must have the marker of the run that it gets, and ends what they leave behind.
+    fn guarded<T>(
+        &self,
+        work: impl FnOnce(&RunId) -> Result<T, StartError>,
+    ) -> Result<T, StartError> {
         flotilla_os::process::keep_child_status()
             .map_err(|error| format!("cannot learn how processes end: {error}"))?;
         let run = RunId::random();
@@ -89,7 +116,7 @@ impl ListRunner for ListProcesses {
         if let (Some(orphans), Some(guard)) = (&mut orphans, &reaper) {
             orphans.spare(guard);
         }
-        let output = self.run_guarded(command, &run);
+        let output = work(&run);
         // A guard that is only dropped makes the reaper look for what is left.
         if orphans.is_some_and(|orphans| orphans.end_all())
             && let Some(guard) = reaper.take()
@@ -97,6 +124,25 @@ impl ListRunner for ListProcesses {
             guard.dismiss();
         }
         output
+    }
+}
+
+fn new_worker() -> Result<(Worker, StopSwitch), StartError> {
+    let prepared = Worker::new().and_then(|worker| Ok((worker, StopSwitch::new()?)));
+    Ok(prepared.map_err(|error| format!("cannot prepare for running processes: {error}"))?)
+}
+
+impl ListRunner for ListProcesses {
+    fn run(&self, command: &ListCommand) -> Result<ListOutput, StartError> {
+        self.guarded(|run| self.run_once(command, run))
+    }
+
+    fn run_warm(
+        &self,
+        command: &ListCommand,
+        files: &[PathBuf],
+    ) -> Result<Vec<Output>, StartError> {
+        self.guarded(|run| self.serve(command, files, run))
     }
 }
 

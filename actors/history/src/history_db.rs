@@ -1,6 +1,5 @@
 //! The history file of a build: the outcomes and durations of each test, by configuration.
 
-use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -10,7 +9,7 @@ use rusqlite::{Connection, OptionalExtension, Row, params};
 
 use crate::database::{self, Database, DatabaseError, Schema};
 use crate::digests::EngineFiles;
-use crate::known::LastResult;
+use crate::known::{LastResult, LastResults};
 use crate::record::{Mean, NewVerdict, Record, UnrunTest};
 
 const SCHEMA: Schema = Schema {
@@ -139,20 +138,18 @@ impl HistoryDb {
         })
     }
 
-    /// Returns the last result of each test, by history key.
+    /// Returns the last result of each test.
     /// Returns what has been read so far once `go_on` returns false: a history of half a million tests takes a while.
-    pub fn last_results(
-        &self,
-        go_on: &dyn Fn() -> bool,
-    ) -> Result<HashMap<u64, LastResult>, DatabaseError> {
+    pub fn last_results(&self, go_on: &dyn Fn() -> bool) -> Result<LastResults, DatabaseError> {
         self.database.read(|connection| {
             let sql = format!(
-                "SELECT test, millis, samples, flaky_last OR NOT as_expected, last_run, outcome, last_change
+                "SELECT test, millis, samples, flaky_last OR NOT as_expected, last_run, outcome, last_change,
+                     CASE WHEN flaky_last OR NOT as_expected THEN (SELECT id FROM tests WHERE key = test) END
                  FROM results WHERE {IN_CONFIGURATION}"
             );
             let mut statement = connection.prepare(&sql)?;
             let mut rows = statement.query([&self.configuration])?;
-            let mut results = HashMap::new();
+            let mut results = LastResults::default();
             while let Some(row) = rows.next()? {
                 let key: i64 = row.get(0)?;
                 let last = LastResult {
@@ -162,8 +159,9 @@ impl HistoryDb {
                     outcome: Outcome::named(row.get_ref(5)?.as_str()?),
                     last_change: row.get::<_, i64>(6)?.try_into().unwrap_or_default(),
                 };
-                results.insert(key.cast_unsigned(), last);
-                if results.len().is_multiple_of(1024) && !go_on() {
+                results.by_key.insert(key.cast_unsigned(), last);
+                results.failed_ids.extend(row.get::<_, Option<String>>(7)?);
+                if results.by_key.len().is_multiple_of(1024) && !go_on() {
                     break;
                 }
             }
@@ -174,12 +172,7 @@ impl HistoryDb {
     /// Records these verdicts at the time `now`: all of them, or none after an error. Builds on what other processes have
     /// written meanwhile.
     pub fn write(&mut self, verdicts: &[NewVerdict], now: u64) -> Result<(), DatabaseError> {
-        // Sorted by key, so that neighbours in the file are written together. Verdicts on one test keep their order.
-        let mut ordered: Vec<(i64, &NewVerdict)> = verdicts
-            .iter()
-            .map(|verdict| (history_key(&verdict.id).cast_signed(), verdict))
-            .collect();
-        ordered.sort_by_key(|(key, _)| *key);
+        let ordered = by_key(verdicts, |verdict| &verdict.id);
         self.database.write(|transaction| {
             let configuration = configuration_id(transaction, &self.configuration)?;
             let any_unrun = "SELECT EXISTS (SELECT 1 FROM unrun WHERE configuration = ?1)";
@@ -237,8 +230,7 @@ impl HistoryDb {
                 transaction.prepare("INSERT OR IGNORE INTO tests VALUES (?1, ?2, ?3)")?;
             let mut write_unrun =
                 transaction.prepare("INSERT OR REPLACE INTO unrun VALUES (?1, ?2, ?3)")?;
-            for test in tests {
-                let key = history_key(&test.id).cast_signed();
+            for (key, test) in by_key(tests, |test| &test.id) {
                 write_test.execute(params![key, test.id, test.variation])?;
                 write_unrun.execute([configuration, key, now.cast_signed()])?;
             }
@@ -301,6 +293,17 @@ impl HistoryDb {
             .read(|connection| connection.pragma_update(None, "max_page_count", 1))
             .unwrap();
     }
+}
+
+/// Returns rows with the keys of their tests, sorted so that neighbours in the file are written together. Rows of one test
+/// keep their order.
+fn by_key<T>(rows: &[T], id: impl Fn(&T) -> &str) -> Vec<(i64, &T)> {
+    let keyed = rows
+        .iter()
+        .map(|row| (history_key(id(row)).cast_signed(), row));
+    let mut keyed: Vec<(i64, &T)> = keyed.collect();
+    keyed.sort_by_key(|(key, _)| *key);
+    keyed
 }
 
 /// Returns the id of a configuration, which is added if it is missing. The id is not kept between transactions: another

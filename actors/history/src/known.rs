@@ -22,14 +22,22 @@ pub struct LastResult {
     pub last_change: u64,
 }
 
+/// What a tree's history says about all tests of a configuration.
+#[derive(Debug, Default)]
+pub(crate) struct LastResults {
+    /// The results, by history key.
+    pub by_key: HashMap<u64, LastResult>,
+    /// The stable identities of the tests that [have failed](LastResult::has_failed).
+    pub failed_ids: Vec<String>,
+}
+
 /// The known results of a run's tests, which arrive while it runs. Clones share their content.
 #[derive(Clone, Debug, Default)]
 pub struct KnownResults(Arc<Shared>);
 
 #[derive(Debug, Default)]
 struct Shared {
-    /// The results, by history key.
-    results: OnceLock<HashMap<u64, LastResult>>,
+    results: OnceLock<LastResults>,
     /// True once the results were read, or reading them failed.
     read: Mutex<bool>,
     was_read: Condvar,
@@ -39,7 +47,7 @@ struct Shared {
 
 impl KnownResults {
     /// Sets the results of earlier runs; an empty table if they cannot be read.
-    pub(super) fn set(&self, results: HashMap<u64, LastResult>) {
+    pub(super) fn set(&self, results: LastResults) {
         // Called once per run.
         let _ = self.0.results.set(results);
         *self.0.read.lock().unwrap_or_else(PoisonError::into_inner) = true;
@@ -67,7 +75,7 @@ impl KnownResults {
 
     /// Returns true if no results are known so far.
     pub fn is_empty(&self) -> bool {
-        self.0.results.get().is_none_or(HashMap::is_empty)
+        self.0.results.get().is_none_or(|all| all.by_key.is_empty())
     }
 
     /// Returns the expected duration of the test with this [`history_key`](flotilla_messages::Entry::history_key), if it is known yet.
@@ -78,7 +86,12 @@ impl KnownResults {
 
     /// Returns the last result in this tree of the test with this key, if it is known yet.
     pub fn last(&self, history_key: u64) -> Option<LastResult> {
-        self.0.results.get()?.get(&history_key).copied()
+        self.0.results.get()?.by_key.get(&history_key).copied()
+    }
+
+    /// Returns the stable identities of the tests that failed or were flaky when they last ran, if they are known yet.
+    pub fn failed_ids(&self) -> &[String] {
+        self.0.results.get().map_or(&[], |all| &all.failed_ids)
     }
 }
 
@@ -98,7 +111,10 @@ mod tests {
             outcome: None,
             last_change: 0,
         };
-        known.set([(2, took(20.0)), (1, took(1500.0))].into());
+        known.set(LastResults {
+            by_key: [(2, took(20.0)), (1, took(1500.0))].into(),
+            failed_ids: Vec::new(),
+        });
         assert_eq!(known.expected(1), Some(Duration::from_millis(1500)));
         assert_eq!(known.expected(4), None);
         assert!(known.wait(Duration::ZERO) && !known.is_empty());

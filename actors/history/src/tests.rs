@@ -157,7 +157,7 @@ fn what_a_run_came_to_is_known_to_the_next() {
         .unwrap();
     assert_eq!(
         (
-            other.last_results(&|| true).unwrap().len(),
+            other.last_results(&|| true).unwrap().by_key.len(),
             other.record("a").unwrap()
         ),
         (0, None)
@@ -171,8 +171,14 @@ fn reading_ends_when_nobody_is_waiting() {
         .map(|number| noted(&number.to_string(), Outcome::Pass, 1))
         .collect();
     place.db().write(&many, 1).unwrap();
-    assert_eq!(place.db().last_results(&|| false).unwrap().len(), 1024);
-    assert_eq!(place.db().last_results(&|| true).unwrap().len(), 5000);
+    assert_eq!(
+        place.db().last_results(&|| false).unwrap().by_key.len(),
+        1024
+    );
+    assert_eq!(
+        place.db().last_results(&|| true).unwrap().by_key.len(),
+        5000
+    );
 }
 
 #[test]
@@ -217,7 +223,7 @@ fn two_writers_at_once_lose_nothing() {
     let db = place.db();
     assert_eq!(db.record("both").unwrap().unwrap().runs, 2 * EACH);
     assert_eq!(
-        db.last_results(&|| true).unwrap().len(),
+        db.last_results(&|| true).unwrap().by_key.len(),
         1 + 2 * EACH as usize
     );
 }
@@ -277,7 +283,7 @@ fn damage_within_a_file_is_found_when_it_is_read_or_written() {
         notices[0].contains("history.sqlite.damaged-1"),
         "{notices:?}"
     );
-    assert_eq!(place.db().last_results(&|| true).unwrap().len(), 10);
+    assert_eq!(place.db().last_results(&|| true).unwrap().by_key.len(), 10);
 }
 
 #[test]
@@ -352,7 +358,7 @@ fn a_full_disk_loses_the_last_results_and_nothing_else() {
         !error.is_useless() && !error.is_locked() && error.to_string().contains("full"),
         "{error}"
     );
-    assert_eq!(place.db().last_results(&|| true).unwrap().len(), 1);
+    assert_eq!(place.db().last_results(&|| true).unwrap().by_key.len(), 1);
 }
 
 #[test]

@@ -1,6 +1,5 @@
 //! The thread of a run that reads and writes its history, and the reporter that feeds it.
 
-use std::collections::HashMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,7 +15,7 @@ use flotilla_os::{ReadRoot, unix_seconds};
 use crate::database::DatabaseError;
 use crate::digests::{EngineFiles, TestDigests};
 use crate::history_db::HistoryDb;
-use crate::known::{KnownResults, LastResult};
+use crate::known::{KnownResults, LastResults};
 use crate::record::{NewVerdict, UnrunTest};
 
 /// Verdicts are handed to the thread when there are this many ...
@@ -182,7 +181,7 @@ impl Reporter for Recorder {
         match &event.kind {
             // A test that skipped itself has tested nothing, so its earlier outcome still holds.
             EventKind::Finished(report) if report.outcome == Outcome::Skip => {}
-            // A test that passed warm may still fail in a process of its own, where it also takes longer.
+            // A test may end otherwise in a process of its own, where it also takes longer.
             EventKind::Finished(report) if report.has_warmth(Warmth::Warm) => {}
             EventKind::Finished(report) => {
                 self.all += 1;
@@ -298,30 +297,27 @@ impl HistoryThread {
     }
 
     /// Reads the results of earlier runs. If that fails, the run continues as if there were none.
-    fn read(&mut self, known: &KnownResults) -> HashMap<u64, LastResult> {
+    fn read(&mut self, known: &KnownResults) -> LastResults {
         match self.try_read(known) {
             // The first write sets the file aside. A run that writes nothing might end before it could say so.
-            Err(DatabaseError::Outdated { .. }) => HashMap::new(),
+            Err(DatabaseError::Outdated { .. }) => LastResults::default(),
             Err(error) if error.is_useless() => {
                 self.set_aside(&error);
-                HashMap::new()
+                LastResults::default()
             }
             Err(error) => {
                 // A locked file may become writable later. A newer file, or another program's, does not.
                 self.given_up = !error.is_locked();
                 self.add_notice(format!("the history is not used: {error}"));
-                HashMap::new()
+                LastResults::default()
             }
             Ok(results) => results,
         }
     }
 
-    fn try_read(
-        &mut self,
-        known: &KnownResults,
-    ) -> Result<HashMap<u64, LastResult>, DatabaseError> {
+    fn try_read(&mut self, known: &KnownResults) -> Result<LastResults, DatabaseError> {
         self.db = HistoryDb::open(&self.path, &self.configuration)?;
-        self.db.as_ref().map_or(Ok(HashMap::new()), |db| {
+        self.db.as_ref().map_or(Ok(LastResults::default()), |db| {
             db.last_results(&|| !known.reading_stopped())
         })
     }

@@ -8,7 +8,7 @@ use std::{io, thread};
 
 use actix::{Message, Recipient};
 use flotilla_execution::pool::panic_text;
-use flotilla_messages::{Cases, Entry};
+use flotilla_messages::{Cases, Entry, Priority};
 
 /// Maximum number of tests in one message.
 const BATCH: usize = 1024;
@@ -72,7 +72,9 @@ fn list(cases: &dyn Cases, demand: &ListingDemand, send: &dyn Fn(Listing)) -> bo
         batch.push(entry);
         // The flag requests one batch. The scheduler sets it again if that was not enough.
         let wants_more = demand.wants_more.swap(false, Ordering::Relaxed);
-        if wants_more || batch.len() >= BATCH || flushed.elapsed() >= WAIT {
+        // After the last failures, the listing may stall for a while.
+        let is_urgent = entry.priority == Some(Priority::Failed);
+        if wants_more || is_urgent || batch.len() >= BATCH || flushed.elapsed() >= WAIT {
             send(Listing::Found(std::mem::take(&mut batch)));
             flushed = Instant::now();
         }

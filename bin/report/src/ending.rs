@@ -47,7 +47,7 @@ pub struct Ending {
     changed: Vec<String>,
     /// The number of further such tests.
     more_changed: u64,
-    /// The line of the first test that passed only in a warm engine.
+    /// The line of the first test that ended as expected only in a warm engine.
     refuted: Option<String>,
     /// The number of failures for each result of comparing them with the baseline.
     compared: BTreeMap<Comparison, u64>,
@@ -282,7 +282,7 @@ impl Reporter for Ending {
             if self.refuted.is_none() && report.attempts().any(|it| it.has_warmth(Warmth::Refuted))
             {
                 self.refuted = Some(format!(
-                    "Warm running was ended: {} passed warm, but not in a process of its own. Other warm passes may be wrong too.",
+                    "Warm running was ended: {} ended as expected there, but not in a process of its own. Other warm verdicts may be wrong too.",
                     report.name
                 ));
             }
@@ -356,7 +356,7 @@ pub fn summary_line(summary: &Summary) -> String {
         text if text.is_empty() => text,
         text => format!(" ({text})"),
     };
-    let passed = of_these(&[(counts.cached, "cached"), (counts.warm, "warm")]);
+    let passed = of_these(&[(counts.cached, "cached")]);
     let failed = of_these(&[(counts.crashed, "crashed"), (counts.timed_out, "timed out")]);
     let known = counts.failed_as_expected;
     let mut parts = nonzero(&[
@@ -385,6 +385,9 @@ pub fn summary_line(summary: &Summary) -> String {
     };
     if !parts.is_empty() {
         line.push_str(&format!(": {}", parts.join(", ")));
+    }
+    if counts.warm > 0 {
+        line.push_str(&format!("; {}", nonzero(&[(counts.warm, "warm")]).concat()));
     }
     if counts.leaked > 0 {
         line.push_str(&format!("; {} leaked", counts.leaked));

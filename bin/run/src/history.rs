@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::hash::Hasher;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use flotilla_history::{
     DatabaseError, EngineFiles, HistoryReader, HistoryWriter, KnownResults, UnrunTest,
@@ -15,15 +15,14 @@ use flotilla_os::files::BUILD_HISTORY_DIR;
 use flotilla_os::{PathExt, ReadRoot};
 use flotilla_report::record::RecordStore;
 use flotilla_store::engine::with_files_beside;
-use flotilla_suites::{Description, Products, Repeats};
+use flotilla_suites::{Description, Products, Repeats, Tree};
 
 use crate::request::{IdParts, LastRun, Request};
 use crate::tree::engines::program_file;
 
-/// How long a run waits at its end for its results to be written.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a run that ended early goes on to find the tests that it has not run.
-const LISTING_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a run waits at its end for its results to be written. That takes a moment on an idle machine, and seconds
+/// beside a build, so this limit is for a file system that hangs.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The history of a run.
 pub struct History {
@@ -114,14 +113,13 @@ impl History {
 
 /// Lists the tests that a run ended too early for, including those that it had not found yet.
 fn unrun(tree: &Products, cases: &dyn Cases, end: &RunEnd) -> Vec<UnrunTest> {
-    let start = Instant::now();
     let listed =
         end.not_run.len() + usize::try_from(end.summary.counts.finished()).unwrap_or(usize::MAX);
-    let further = (!end.summary.listing_complete).then(|| cases.entries().skip(listed));
-    let further = further
-        .into_iter()
-        .flatten()
-        .take_while(|_| start.elapsed() < LISTING_TIMEOUT);
+    let further = (!end.summary.listing_complete).then(|| {
+        tree.trees().for_each(Tree::read_ahead);
+        cases.entries().skip(listed)
+    });
+    let further = further.into_iter().flatten();
     let ids = end
         .not_run
         .iter()

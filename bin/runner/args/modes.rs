@@ -138,15 +138,19 @@ options! {
         [harmless] #[arg(long, value_name = "LIST", allow_hyphen_values = true, help_heading = TEST262)]
         pub features: Vec<String>,
 
-        /// Save time by running up to N tests in one process of d8, node or SpiderMonkey, each with a new global
-        /// object. A test that does not pass there runs again in a process of its own [default N: 500].
+        /// Run each file once: in strict mode only if it allows no other.
+        [harmless] #[arg(long, help_heading = TEST262)]
+        pub one_mode: bool,
+
+        /// Save time by running up to N tests in one process of the engine, each with a new global object. A test that
+        /// does not end as expected there runs again in a process of its own [default N: 500].
         [harmless]
         #[arg(long, value_name = "N", help_heading = TEST262,
               value_parser = count, require_equals = true, num_args = 0..=1, default_missing_value = "500")]
         pub warm: Option<NonZeroU32>,
 
-        /// With --warm, the percentage of passing tests to run again in a process of their own. If one of them fails
-        /// there, all further tests get their own process [default: 1].
+        /// With --warm, the percentage of passes and known failures to run again in a process of their own. If one of
+        /// them ends otherwise there, all further tests get their own process [default: 1].
         [harmless] #[arg(long, value_name = "PERCENT", requires = "warm", value_parser = percentage, help_heading = TEST262)]
         pub warm_check: Option<f64>,
 

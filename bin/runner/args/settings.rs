@@ -319,10 +319,10 @@ options! {
         pub json_report: Option<PathBuf>,
 
         /// Write a list of the tests that did not pass to this file, for --expectations. If the run reads this file,
-        /// update it.
+        /// update it [default FILE: the project's list, which then takes over what imported lists expect].
         [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
-        pub write_expectations: Option<PathBuf>,
+        pub write_expectations: Option<Option<PathBuf>>,
 
         /// Write a JUnit XML report to this file.
         [path] #[arg(long, visible_alias = "junitout", value_name = "FILE", help_heading = heading::REPORTS)]

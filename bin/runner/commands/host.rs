@@ -29,7 +29,7 @@ Example:
 
 Exit codes:
   0  success
-  1  check: scripts cannot run, or their errors go unnoticed
+  1  check: scripts cannot run, their errors go unnoticed, or --warm changes them
   2  an invalid option, or the file exists
   5  the shell cannot be used";
 
@@ -166,7 +166,7 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
                     .next()
                     .unwrap_or_default()
                     .trim_start_matches("# ");
-                print(&format!("{kind:10} {}\n", about.trim_end_matches('.')))?;
+                print(&format!("{kind:13} {}\n", about.trim_end_matches('.')))?;
             }
         }
         HostCommand::Show(args) => print(&text_of(&args.kind)?)?,

@@ -9,6 +9,7 @@ use flotilla_os::ReadRoot;
 use flotilla_run::plan::PlanError;
 use flotilla_run::request::{BUILTIN, Environment};
 use flotilla_run::tree::engines::is_loose_program;
+use flotilla_suites::expectations::{KNOWN_FAILURES, QUICKJS_ERRORS};
 use flotilla_suites::{
     Host, SETTINGS_FILE, TreeFeatures, is_google_test, is_test262, test262_fetch_command,
     test262_submodule,
@@ -33,17 +34,15 @@ const SKIP_LISTS: [&str; 4] = [
     "skiplist.json",
     "JSTests/test262/config.yaml",
 ];
-/// The file in which QuickJS lists the tests that fail.
-const QUICKJS_ERRORS: &str = "test262_errors.txt";
 /// The files in which JavaScriptCore lists the tests that fail: on Linux, and elsewhere.
 const JSC_EXPECTATIONS: [&str; 2] = [
     "test262/expectations-linux.yaml",
     "test262/expectations.yaml",
 ];
+/// The hosts of programs that are made for test262, the best first. They run more of it than the same engine's shell does.
+const PREFERRED_HOSTS: [&str; 2] = ["quickjs-warm", "run-test262"];
 /// The file that gets the result of the probe.
 const HOST: &str = "host.toml";
-/// The list that `--write-expectations` is to update.
-const KNOWN_FAILURES: &str = "known-failures.txt";
 
 options! {
     /// Looks at the project in this directory, and writes its runner.toml. Then 'runner' alone runs its tests.
@@ -122,7 +121,7 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     create(Path::new(SETTINGS_FILE), &settings)?;
     match create(
         Path::new(KNOWN_FAILURES),
-        "# Tests that are known to fail. `runner --write-expectations known-failures.txt` updates this list.\n",
+        "# Tests that are known to fail. `runner --write-expectations` updates this list.\n",
     ) {
         Ok(()) => print(&format!("Wrote an empty {KNOWN_FAILURES}.\n"))?,
         Err(CommandError::Exists(_)) => {}
@@ -223,9 +222,13 @@ impl Project {
             project.add(root, path);
         }
         let is_debug = |shell: &Path| shell.iter().any(|dir| dir.eq_ignore_ascii_case("debug"));
-        project
-            .shells
-            .sort_by_key(|shell| (Host::kind_of_shell(shell).is_none(), is_debug(shell)));
+        let rank = |shell: &PathBuf| {
+            let kind = Host::kind_of_shell(shell);
+            let preference = PREFERRED_HOSTS.iter().position(|host| Some(*host) == kind);
+            let preference = preference.unwrap_or(PREFERRED_HOSTS.len());
+            (kind.is_none(), is_debug(shell), preference)
+        };
+        project.shells.sort_by_key(rank);
         project
     }
 
@@ -413,7 +416,7 @@ impl Project {
             ));
         }
         steps.push((
-            format!("runner --write-expectations {KNOWN_FAILURES}"),
+            "runner --write-expectations".into(),
             "run all tests, and record those that fail".into(),
         ));
         steps.push((

@@ -13,6 +13,7 @@ use flotilla_run::request::{
     Selection, Subject, Warm,
 };
 use flotilla_scheduler::ConfirmFailures;
+use flotilla_suites::expectations::{KNOWN_FAILURES, QUICKJS_ERRORS, may_be_plain_list};
 use flotilla_suites::{Filter, FlakyTests, Framework, Repeats, Shard, TreeFeatures};
 
 use super::error::ResolveError;
@@ -143,6 +144,7 @@ impl Given<'_> {
             run_skipped: settings.run_skipped,
             slow_simulator_tests: args.made.dont_skip_slow_simulator_tests,
             features: args.commands.features.clone(),
+            one_mode: args.commands.one_mode,
             skip_tests: args.commands.skip_tests.clone(),
             allows_missing: settings.missing.map(|missing| missing == OnMissing::Skip),
             recalled: None,
@@ -218,10 +220,14 @@ impl Given<'_> {
                 .variable("NODE_TEST_DIR")
                 .and_then(|dir| std::path::absolute(dir).ok());
         }
-        let warm = commands.warm.map(|tests| Warm {
+        let mut warm = commands.warm.map(|tests| Warm {
             tests,
             checked_percent: commands.warm_check,
         });
+        // Only a cold result clears a failure in the history.
+        if self.args.control.rerun_failed.is_some() {
+            warm = None;
+        }
         Invocation {
             extra_flags: settings.extra_flags.clone(),
             command_prefix: settings.command_prefix.clone(),
@@ -244,11 +250,7 @@ impl Given<'_> {
             isolates: settings.isolates,
             gc_stress: settings.gc_stress,
             random_gc_stress: settings.random_gc_stress,
-            warm: if self.needs_cold_verdicts().is_some() {
-                None
-            } else {
-                warm
-            },
+            warm,
             node_args: settings.node_args.clone(),
             special_command: settings.special_command.clone(),
             worker: settings.worker,
@@ -258,20 +260,6 @@ impl Given<'_> {
             abort_on_timeout: settings.abort_on_timeout,
             isolate_network: is_node && settings.isolate_network,
             temp_dir,
-        }
-    }
-
-    /// Returns an option for which `--warm` is ignored, since a warm pass may be wrong: it would hide a known failure, or be
-    /// written to a file that others rely on.
-    pub fn needs_cold_verdicts(&self) -> Option<&'static str> {
-        if self.args.control.rerun_failed.is_some() {
-            Some("--rerun-failed")
-        } else if self.settings.write_expectations.is_some() {
-            Some("--write-expectations")
-        } else if !self.args.control.conformance.is_empty() {
-            Some("--conformance")
-        } else {
-            None
         }
     }
 
@@ -362,7 +350,7 @@ impl Given<'_> {
             Some(1)
         } else if settings.max_fail.is_some() {
             settings.max_fail
-        } else if is_stress || args.special.update || settings.write_expectations.is_some() {
+        } else if is_stress || args.special.update || self.list_to_write().is_some() {
             // Failures are counted or recorded, so none ends the run.
             Some(0)
         } else if *self.mode == Mode::UntilFail {
@@ -502,7 +490,8 @@ impl Given<'_> {
                 html: self.page(),
                 events: control.events.clone(),
                 conformance: control.conformance.clone(),
-                write_expectations: settings.write_expectations.clone(),
+                write_expectations: self.list_to_write(),
+                is_projects_list: self.writes_projects_list(),
                 keep_compiled: control.keep_compiled.clone(),
                 ci_test_completion: control.ci_test_completion.clone(),
                 flakiness_results: control.flakiness_results.clone(),
@@ -520,6 +509,26 @@ impl Given<'_> {
             replaced_record: None,
             keeps_reports: false,
         }
+    }
+
+    /// Whether `--write-expectations` has no file.
+    fn writes_projects_list(&self) -> bool {
+        self.args.settings.write_expectations == Some(None)
+    }
+
+    /// Returns the file of `--write-expectations`. By default, that is the last plain list that the run reads.
+    fn list_to_write(&self) -> Option<PathBuf> {
+        if !self.writes_projects_list() {
+            return self.settings.write_expectations.clone().flatten();
+        }
+        let mut lists = self.settings.expectations.iter().map(PathBuf::as_path);
+        let own = lists.rfind(|list| may_be_plain_list(list) && !list.ends_with(QUICKJS_ERRORS));
+        let list = self
+            .located
+            .root
+            .join(own.unwrap_or(KNOWN_FAILURES.as_ref()));
+        let here = self.environment.here.as_deref().unwrap_or(Path::new(""));
+        Some(list.strip_prefix(here).unwrap_or(&list).to_owned())
     }
 
     /// Returns the file of the HTML report. `--open` alone has one in the user's cache.

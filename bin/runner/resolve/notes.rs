@@ -90,12 +90,11 @@ pub fn of_options(given: &Given<'_>, request: &Request) -> Vec<String> {
             index + 1
         ));
     }
-    if args.commands.warm.is_some()
-        && let Some(option) = given.needs_cold_verdicts()
-    {
-        notes.push(format!(
-            "--warm has no effect with {option}: each test runs in a process of its own"
-        ));
+    if args.commands.warm.is_some() && args.control.rerun_failed.is_some() {
+        notes.push(
+            "--warm has no effect with --rerun-failed: each test runs in a process of its own"
+                .into(),
+        );
     }
     if (args.download_data || args.download_data_only)
         && let Ok(root) = TreeRoot::new(request, None)

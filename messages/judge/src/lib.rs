@@ -55,4 +55,4 @@ pub use reason::{
 };
 pub use regexes::RegexCache;
 pub use template::TemplateError;
-pub use test262::{HostPatternError, check_uncaught};
+pub use test262::{HostPatternError, check_uncaught, shows_cause};

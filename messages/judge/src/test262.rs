@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use flotilla_messages::judge::{END_MARK, HARNESS_LOADED, HarnessReport, PhaseSigns};
-use flotilla_messages::{Captured, Exit, Negative, Phase, Uncaught};
+use flotilla_messages::{Captured, Exit, Judge, Negative, Output, Phase, Uncaught};
 use regex::Regex;
 
 use crate::judging::exit_failure;
@@ -215,6 +215,25 @@ pub(super) fn failure<'t>(
     })
 }
 
+/// Whether the output of a failed test says why it has failed: it names an uncaught error, has the message of an
+/// asynchronous failure, or is that of a negative test without an error. Otherwise, the engine may not have run the test.
+pub fn shows_cause(judge: &Judge, output: &Output, regexes: &RegexCache) -> bool {
+    let Judge::Test262 {
+        negative, uncaught, ..
+    } = judge
+    else {
+        return false;
+    };
+    let stdout = output.stdout.text();
+    if output.exit.success() {
+        return negative.is_some() || stdout.contains(FAILURE);
+    }
+    let Ok(pattern) = regexes.get(&uncaught.pattern, Anchors::Text) else {
+        return false;
+    };
+    pattern.is_match(&output.stderr.text()) || pattern.is_match(&stdout)
+}
+
 /// Why a test that must mark its end fails, if the mark is missing.
 pub(super) fn early_end(exit: Exit, stdout: &Printed<'_>) -> Result<Option<String>, TooLong> {
     let is_early = !stdout.matches(&ENDED)?;
@@ -299,8 +318,6 @@ fn shortened(line: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use flotilla_messages::{Judge, Output};
-
     use super::*;
     use crate::{Judging, judge};
 

@@ -98,6 +98,11 @@ pub fn may_be_plain_list(path: &Path) -> bool {
     form(path, "") == Form::Plain
 }
 
+/// The name of a project's own list of known failures, unless it has chosen another.
+pub const KNOWN_FAILURES: &str = "known-failures.txt";
+/// The file in which QuickJS lists the tests that fail. It reads as a plain list, but belongs to QuickJS' own runner.
+pub const QUICKJS_ERRORS: &str = "test262_errors.txt";
+
 /// What a given file is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
@@ -147,11 +152,15 @@ pub(crate) fn read_given(
             file.find_variants(reading.all_variants, reading.selected);
             EntryFile {
                 plain: true,
+                is_imported: name == QUICKJS_ERRORS,
                 ..file
             }
         }),
         Form::Deno => deno::read(path, text),
-        Form::Jsc => jsc::read(path, text, naming),
+        Form::Jsc => jsc::read(path, text, naming).map(|file| EntryFile {
+            is_imported: true,
+            ..file
+        }),
         Form::QuickJsSkips => Ok(skips::quickjs(path, text)),
         Form::JscSkips => jsc_config::read(path, text).map_err(located),
         Form::BoaSkips => skips::boa(path, text).map_err(located),

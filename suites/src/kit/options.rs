@@ -116,6 +116,8 @@ pub struct Options {
     pub host: Option<String>,
     /// For test262 without V8: lists such as `+Temporal,-Atomics` (`--features`).
     pub features: Vec<String>,
+    /// For test262: whether a test that has two modes runs only in the sloppy one (`--one-mode`).
+    pub one_mode: bool,
     /// For test262 without V8: how tests run in warm engines (`--warm`), if they do.
     pub warm: Option<Warming>,
     /// A directory for what speeds up later runs and listings, if there is one.
@@ -191,6 +193,7 @@ impl Default for Options {
             shell_dir: None,
             host: None,
             features: Vec::new(),
+            one_mode: false,
             warm: None,
             cache: None,
             node: NodeOptions::default(),
@@ -416,15 +419,19 @@ pub enum Sharding {
 pub struct Warming {
     /// The number of tests for one process.
     pub tests: NonZeroU32,
+    /// An option that writes the verdicts to a file on which others rely. Tests may then share a process only if each
+    /// gets a new runtime.
+    pub published_by: Option<&'static str>,
     checked: f64,
     ended: Arc<AtomicBool>,
 }
 
 impl Warming {
-    /// `checked` is the share of passes, from 0 to 1, that run again in a process of their own.
+    /// `checked` is the share of warm results, from 0 to 1, that run again in a process of their own.
     pub fn new(tests: NonZeroU32, checked: f64) -> Self {
         Self {
             tests,
+            published_by: None,
             checked,
             ended: Arc::default(),
         }

@@ -30,6 +30,8 @@ pub struct ListedTest {
     pub parts: BTreeSet<TestPart>,
     /// The entries, in the list's order.
     pub entries: Vec<ListedEntry>,
+    /// Whether a list in the format of an engine's own runner has an entry for it.
+    pub is_imported: bool,
 }
 
 /// An entry of a list, as it applies to one test.
@@ -89,6 +91,8 @@ impl Products {
         let mut found = BTreeMap::new();
         for suite in &tree.suites {
             let layer = file.map(|file| Layer::new(file, &suite.name));
+            let imported = tree.given.iter().filter(|file| file.is_imported);
+            let imported: Vec<Layer> = imported.map(|file| Layer::new(file, &suite.name)).collect();
             for test in tree.tests().filter(|test| test.suite.name == suite.name) {
                 let path = test.full_name();
                 let key = listed_key(&path, suite.kind.detail(test.key));
@@ -110,12 +114,14 @@ impl Products {
                 let entries = entries
                     .map(|entry| ListedEntry::new(entry, &parts, has_twin))
                     .collect();
+                let has_test = |layer: &Layer| layer.entries_of(test.subject()).next().is_some();
                 found.insert(
                     key,
                     ListedTest {
                         name,
                         parts,
                         entries,
+                        is_imported: imported.iter().any(has_test),
                     },
                 );
             }

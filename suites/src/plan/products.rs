@@ -7,7 +7,7 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::path::PathBuf;
 
 use flotilla_messages::{
@@ -488,11 +488,8 @@ impl Products {
         let round = move |round: u32| {
             (0..).zip(self.trees()).flat_map(move |(product, tree)| {
                 let index = round * self.count() + product;
-                tree.entries().map(move |entry| Entry {
-                    id: with_index(entry.id, index),
-                    build: product,
-                    ..entry
-                })
+                tree.entries()
+                    .map(move |entry| placed(entry, product, index))
             })
         };
         let mut later_rounds = 1..self.repeats.rounds(self.count());
@@ -551,6 +548,15 @@ impl Cases for Products {
         }
     }
 
+    fn entries_named(&self, names: &HashSet<&str>) -> Vec<Entry> {
+        let mut found = Vec::new();
+        for (product, tree) in (0..).zip(self.trees()) {
+            let own = tree.entries_named(names).into_iter();
+            found.extend(own.map(|entry| placed(entry, product, product)));
+        }
+        found
+    }
+
     fn case(&self, id: CaseId) -> Result<TestCase, Box<Unrunnable>> {
         self.made(id, true)
     }
@@ -597,6 +603,15 @@ fn labels(trees: &[Tree]) -> Vec<String> {
         _ => label.clone(),
     };
     plain.iter().zip(trees).map(label).collect()
+}
+
+/// Returns the entry of one product's tree as that of the run. `index` counts the products of all rounds.
+fn placed(entry: Entry, product: u32, index: u32) -> Entry {
+    Entry {
+        id: with_index(entry.id, index),
+        build: product,
+        ..entry
+    }
 }
 
 fn with_index(id: CaseId, index: u32) -> CaseId {

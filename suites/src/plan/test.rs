@@ -193,7 +193,7 @@ impl<'a> Test<'a> {
         }
     }
 
-    /// Returns the instances that `--exclude` and `--filter` leave, skipped ones included, in the order they start.
+    /// Returns the instances that `--exclude`, `--filter` and `--one-mode` leave, skipped ones included, in the order they start.
     pub fn instances(self, past: Past) -> Vec<Instance<'a>> {
         let mut instances = self.read_instances();
         if let Some(answered) = self.suite.answered(self.name, self.key) {
@@ -210,6 +210,9 @@ impl<'a> Test<'a> {
                 it.own.is_none() && (is_all_skipped || it.key.variant.is_some_and(is_skipped))
             });
             instances.extend(answered.iter().map(|it| self.instance(it.key)));
+        }
+        if self.tree.run.options.one_mode && self.strictness() == Strictness::Both {
+            instances.retain(|instance| !instance.key.strict);
         }
         instances.retain(|instance| instance.passes_filters(past));
         instances

@@ -107,15 +107,24 @@ impl Tree {
 
     /// Returns all selected tests including skipped ones, in the order they start.
     pub fn listing(&self) -> impl Iterator<Item = Listed> + Send {
-        for suite in &self.suites {
-            if self.run.options.lists && suite.kind.sources_choose() {
-                let own = self.tests().filter(|test| test.suite.name == suite.name);
-                suite
-                    .kind
-                    .read_ahead(&own.map(|test| test.name).collect::<Vec<_>>());
-            }
+        if self.run.options.lists {
+            self.read_ahead();
         }
         self.tests().flat_map(Test::listed).map(Instance::listed)
+    }
+
+    /// Makes a listing of all tests faster. What their sources say now is taken for granted afterwards, so no test should
+    /// run then.
+    pub fn read_ahead(&self) {
+        for suite in self
+            .suites
+            .iter()
+            .filter(|suite| suite.kind.sources_choose())
+        {
+            let own = self.tests().filter(|test| test.suite.name == suite.name);
+            let names: Vec<&str> = own.map(|test| test.name).collect();
+            suite.kind.read_ahead(&names);
+        }
     }
 
     /// Returns a test's names without making its case, or `None` if there is no such test.
@@ -280,6 +289,15 @@ impl Tree {
 impl Cases for Tree {
     fn entries(&self) -> Box<dyn Iterator<Item = Entry> + Send + '_> {
         Box::new(self.tests().flat_map(Test::entries))
+    }
+
+    fn entries_named(&self, names: &HashSet<&str>) -> Vec<Entry> {
+        self.tests()
+            .filter(|test| names.contains(test.full_name().as_str()))
+            .flat_map(Test::listed)
+            .filter(|instance| instance.skip().is_none())
+            .map(Instance::entry)
+            .collect()
     }
 
     fn source_file(&self, id: CaseId) -> Option<PathBuf> {

@@ -14,6 +14,7 @@ use super::host::{Goal, Host};
 use super::marks::Marks;
 use super::suite::Test262Suite;
 use super::template::{Piece, has_piece};
+use super::warm::OF_PROCESS;
 use crate::kind::{CaseContext, PreparedTest, SkippedByHost, Strictness, TestError};
 use crate::kit::cause::Cause;
 use crate::syntax::frontmatter::{FrontmatterError, IncludeError};
@@ -26,18 +27,6 @@ const BEFORE_ASYNC: &str = "doneprintHandle.js";
 
 /// The keyword, and the specifier of a file that is imported by other means (ShadowRealm).
 const OF_IMPORTS: [&str; 2] = ["import", "_FIXTURE"];
-/// Tests that mention any of these never run warm: hosts start threads or set flags of the engine for them, or they
-/// compare the main realm with a new one.
-const OF_PROCESS: [&str; 8] = [
-    "createRealm",
-    "$262.agent",
-    "atomicsHelper",
-    "CanBlockIsFalse",
-    "$262.gc",
-    "host-gc-required",
-    "async-gc",
-    "IsHTMLDDA",
-];
 
 /// Flags that slow V8's shell down, with their factors for the time limit.
 const SLOW_FLAGS: [(&str, f64); 4] = [
@@ -82,6 +71,21 @@ pub struct StrictHalf {
 }
 
 impl TestSource {
+    /// Creates the test with this name, in a checkout that is the root. `text` is its source.
+    pub fn new(host: &Host, name: &str, file: String, matter: Frontmatter, text: &[u8]) -> Self {
+        let mentions = |word: &str| memchr::memmem::find(text, word.as_bytes()).is_some();
+        let needs_process = OF_PROCESS.into_iter().any(mentions)
+            || host.flags(&matter).next().is_some()
+            || host.warm.as_ref().is_some_and(|warm| warm.keeps_cold(name));
+        Self {
+            matter,
+            file,
+            checkout: PathBuf::new(),
+            imports: OF_IMPORTS.into_iter().any(mentions),
+            needs_process,
+        }
+    }
+
     /// Returns which halves the test has (INTERPRETING.md, "Strict Mode").
     pub fn strictness(&self) -> Strictness {
         let has = |flag| self.matter.has_flag(flag);
@@ -193,6 +197,16 @@ impl TestSource {
             },
         }))
     }
+
+    /// Returns the arguments of a warm engine and the recipe of one half there, or `None` if the test must run cold.
+    pub fn warm_half(&self, host: &Host, strict: bool) -> Option<(Vec<Arg>, Recipe)> {
+        let goal = host.warm.as_ref()?.goal(self)?;
+        let harness = self.harness().ok()?;
+        let pieces = goal.file(false);
+        let filling = host.filling(strict, &harness, self.marks(goal, &pieces), &self.file);
+        let recipe = filling.recipe(&pieces, goal.harness());
+        Some((goal.args(&self.file), recipe))
+    }
 }
 
 /// A test whose source was read.
@@ -253,15 +267,9 @@ impl Test262Prepared {
                     line,
                 }),
         };
-        let mentions = |text: &str| memchr::memmem::find(source, text.as_bytes()).is_some();
-        let imports = OF_IMPORTS.into_iter().any(mentions);
         let source = TestSource {
-            needs_process: OF_PROCESS.into_iter().any(mentions)
-                || suite.host.flags(&matter).next().is_some(),
             checkout: suite.place.clone(),
-            matter,
-            file,
-            imports,
+            ..TestSource::new(&suite.host, name, file, matter, source)
         };
         Self {
             suite: Arc::clone(suite),
@@ -272,47 +280,15 @@ impl Test262Prepared {
 
     /// Returns how a half runs warm, if it may.
     fn warm(&self, context: &CaseContext<'_>) -> Option<Box<WarmRun>> {
-        let (warming, goal) = self
-            .suite
-            .run
-            .options
-            .warm
-            .as_ref()
-            .zip(self.suite.host.warm.as_ref())?;
-        let TestSource {
-            matter,
-            file,
-            imports,
-            needs_process,
-            ..
-        } = &self.source;
-        let host = &self.suite.host;
-        let is_special = ["async", "module", "raw"]
-            .into_iter()
-            .any(|flag| matter.has_flag(flag));
-        if is_special
-            || *imports
-            || *needs_process
-            || !context.status_flags.is_empty()
-            || warming.has_ended()
-        {
+        let warming = self.suite.run.options.warm.as_ref()?;
+        if warming.has_ended() || !context.status_flags.is_empty() {
             return None;
         }
-        let harness = self.source.harness().ok()?;
-        let pieces = goal.file(false);
-        let marks = self.source.marks(goal, &pieces);
-        let filling = host.filling(context.strict, &harness, marks, file);
+        let (host_args, recipe) = self.source.warm_half(&self.suite.host, context.strict)?;
+        let flags = context.run.build.extra_flags.iter().cloned();
         Some(Box::new(WarmRun {
-            args: context
-                .run
-                .build
-                .extra_flags
-                .iter()
-                .cloned()
-                .map(Arg::Text)
-                .chain(goal.args(file))
-                .collect(),
-            recipe: filling.recipe(&pieces, goal.harness()),
+            args: flags.map(Arg::Text).chain(host_args).collect(),
+            recipe,
             tests: warming.tests,
             checked: warming.checks(&context.id, context.run.options.random_seed),
         }))

@@ -19,6 +19,7 @@ impl HostCheck {
         // A test that must not parse throws something else if it does, so the phase of its error is a refinement.
         (self.must_fail && self.matter != PARSE)
             || [SCRIPT.title, SCRIPT_END.title].contains(&self.title)
+            || WARM.iter().any(|(check, _)| check.title == self.title)
     }
 }
 
@@ -55,7 +56,7 @@ pub const FILES: [(&str, &str); 4] = [
         "harness/doneprintHandle.js",
         "function $DONE(error) { print(error ? 'Test262:AsyncTestFailure:' + error : 'Test262:AsyncTestComplete'); }",
     ),
-    ("test/one_FIXTURE.js", "export var one = 1;"),
+    ("test/one_FIXTURE.js", "export var one = 1, state = {};"),
 ];
 
 const PARSE: &str = "negative: {phase: parse, type: SyntaxError}";
@@ -187,4 +188,67 @@ pub const ALL: &[HostCheck] = &[
         "assert(typeof $262.AbstractModuleSource === 'function');",
     ),
     passes("Intl", "", "assert(typeof Intl === 'object');"),
+];
+
+/// The checks of a warm engine. Each has tests that run in one process, and must end there as they do alone.
+pub const WARM: [(HostCheck, &[HostCheck]); 3] = [
+    (
+        passes(
+            "--warm: the engine answers each test, and ends with its input",
+            "",
+            "",
+        ),
+        &[SCRIPT_END, FAILURE, SCRIPT_END],
+    ),
+    (passes("--warm: tests end as they do alone", "", ""), ALL),
+    (
+        passes("--warm: no state passes from one test to the next", "", ""),
+        &TRACES,
+    ),
+];
+
+/// Tests that leave traces, each followed by those that would meet them.
+const TRACES: [HostCheck; 10] = [
+    passes(
+        "a test changes all that it can reach",
+        "",
+        "var trace = Object.prototype.inherited = Math.trace = print.trace = $262.trace = 1;",
+    ),
+    passes(
+        "globals are new",
+        "",
+        "assert(typeof trace === 'undefined');",
+    ),
+    passes(
+        "built-in objects are new",
+        "",
+        "assert([].inherited === undefined && Math.trace === undefined);",
+    ),
+    passes(
+        "print and $262 are new",
+        "",
+        "assert(print.trace === undefined && $262.trace === undefined);",
+    ),
+    passes("a test declares a constant", "", "const trace = 1;"),
+    passes("constants are forgotten", "", "const trace = 2;"),
+    fails(
+        "a test fails with a job in the queue",
+        "flags: [async]",
+        "Promise.resolve().then(function () { $DONE(); });\nassert(false);",
+    ),
+    fails(
+        "a test without $DONE() follows one that left a job",
+        "flags: [async]",
+        "",
+    ),
+    passes(
+        "a test changes a module",
+        MODULE,
+        "import { state } from './one_FIXTURE.js';\nstate.trace = 1;",
+    ),
+    passes(
+        "modules are loaded anew",
+        MODULE,
+        "import { state } from './one_FIXTURE.js';\nassert(state.trace === undefined);",
+    ),
 ];

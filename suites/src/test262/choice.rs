@@ -186,6 +186,12 @@ pub(crate) fn imports(root: &ReadRoot, test: &str) -> Vec<String> {
     found
 }
 
+/// Whether the test with this name is in one of these directories, or is one of these tests.
+pub fn is_below(name: &str, places: &[String]) -> bool {
+    let mut rests = places.iter().filter_map(|place| name.strip_prefix(place));
+    rests.any(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
 #[cfg(test)]
 mod tests {
     use std::fs;

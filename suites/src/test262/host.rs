@@ -12,9 +12,11 @@ use flotilla_os::ReadRoot;
 use serde::Deserialize;
 use toml::Spanned;
 
+use super::choice::is_below;
 use super::frontmatter::Frontmatter;
 use super::marks::Marks;
 use super::template::{Filling, GoalError, Piece, argument, filled, has_piece, pieces, with_mark};
+use super::warm::{WarmFile, WarmHost};
 use crate::custom::RawAbort;
 use crate::expectations::skips::line_finder;
 use crate::kind::EMPTY;
@@ -50,6 +52,17 @@ const KINDS: &[(&str, &str, &str)] = &[
     kind!("jsc"),
     kind!("node"),
     kind!("qjs"),
+    (
+        "quickjs-warm",
+        include_str!("../../../conf/hosts/quickjs-warm.toml"),
+        "",
+    ),
+    kind!("rhino"),
+    (
+        "run-test262",
+        include_str!("../../../conf/hosts/run-test262.toml"),
+        "",
+    ),
     kind!("sm"),
 ];
 
@@ -70,8 +83,8 @@ pub struct Host {
     pub(super) module: Option<Goal>,
     /// How modules run that need a mark of their end, if `module` cannot print one.
     imported_module: Option<Goal>,
-    /// How ordinary tests run in a warm engine, if they can.
-    pub warm: Option<Goal>,
+    /// How tests run in a warm engine, if they can.
+    pub warm: Option<WarmHost>,
     /// Patterns that find the reason of a failure.
     pub reasons: Vec<String>,
     pub(super) uncaught: Uncaught,
@@ -105,7 +118,7 @@ struct HostFile {
     raw: Option<GoalFile>,
     module: Option<GoalFile>,
     imported_module: Option<GoalFile>,
-    warm: Option<GoalFile>,
+    warm: Option<WarmFile>,
     error: Option<String>,
     abort: Option<RawAbort>,
     reasons: Vec<String>,
@@ -123,11 +136,11 @@ impl HostFile {
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct GoalFile {
-    args: Vec<String>,
+pub(super) struct GoalFile {
+    pub args: Vec<String>,
     #[serde(default)]
-    harness: Option<String>,
-    file: String,
+    pub harness: Option<String>,
+    pub file: String,
 }
 
 /// Tests that a host cannot run: they match any of these conditions.
@@ -346,7 +359,7 @@ impl Host {
             self.imported_module = Some(Goal::read(module)?);
         }
         if let Some(warm) = &file.warm {
-            self.warm = Some(Goal::read_warm(warm)?);
+            self.warm = Some(WarmHost::read(warm)?);
         }
         Ok(())
     }
@@ -411,10 +424,6 @@ impl Host {
         }
         let any = |wanted: &[String], own: &[String]| wanted.iter().any(|word| own.contains(word));
         let mentions = |text: &String| memchr::memmem::find(source, text.as_bytes()).is_some();
-        let below = |dir: &String| {
-            name.strip_prefix(dir.as_str())
-                .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-        };
         // A test that must already fail to parse never runs, so it needs nothing from the host.
         let runs = matter
             .negative
@@ -424,7 +433,7 @@ impl Host {
             runs && (any(&rule.features, &matter.features) || rule.mentions.iter().any(mentions))
                 || any(&rule.flags, &matter.flags)
                 || any(&rule.includes, &matter.includes)
-                || rule.below.iter().any(below)
+                || is_below(name, &rule.below)
                 || matter
                     .negative
                     .as_ref()
@@ -530,7 +539,7 @@ impl Goal {
     }
 
     /// The engine is started once for many tests, so only its own program may be among its arguments.
-    fn read_warm(file: &GoalFile) -> Result<Self, GoalError> {
+    pub(super) fn read_warm(file: &GoalFile) -> Result<Self, GoalError> {
         let goal = Self::read_script(file)?;
         let is_fixed = |piece: &Piece| matches!(piece, Piece::Text(_) | Piece::Prelude);
         let fits = goal
@@ -539,7 +548,7 @@ impl Goal {
             .all(|arg| matches!(arg, Arg::Text(_) | Arg::Harness))
             && goal
                 .harness()
-                .is_some_and(|pieces| pieces.iter().all(is_fixed));
+                .is_none_or(|pieces| pieces.iter().all(is_fixed));
         if fits {
             Ok(goal)
         } else {

@@ -22,7 +22,7 @@ use crate::files::read_text_if_there;
 use crate::files::select::{Pattern, Selector};
 use crate::kind::{Candidate, Loader, Opened, Opening, RunFacts, TreeKind, TreeRules, Typed};
 use crate::kit::error::{HostError, OpenError};
-use crate::kit::options::Options;
+use crate::kit::options::{Options, Warming};
 use crate::v8::assumed_build;
 
 mod case;
@@ -36,6 +36,7 @@ mod probe;
 mod read_ahead;
 mod suite;
 mod template;
+mod warm;
 
 pub use case::area;
 pub use checks::HostCheck;
@@ -111,13 +112,10 @@ impl Test262Tree {
         let (host, note) = probe::host_of(run)?;
         let mut warnings = Vec::from_iter(note);
         if let Some(warming) = &run.options.warm
-            && host.warm.is_none()
+            && let Some(why) = why_not_warm(warming, &host, &program)?
         {
-            if program != Program::Builtin {
-                return Err(HostError::Cold(host.kind).into());
-            }
             warming.end();
-            warnings.push("--warm has no effect: the built-in shell starts each test without loading the engine anew".into());
+            warnings.push(why);
         }
         let suite = Test262Suite {
             host,
@@ -137,6 +135,28 @@ impl Test262Tree {
 
     fn selector(&self, text: &str) -> Selector {
         selector(&self.checkout, self.run.options.here.as_deref(), text)
+    }
+}
+
+/// Returns the warning that `--warm` has no effect, if so.
+///
+/// # Errors
+/// [`HostError::Cold`]
+fn why_not_warm(
+    warming: &Warming,
+    host: &Host,
+    program: &Program,
+) -> Result<Option<String>, HostError> {
+    match (&host.warm, warming.published_by) {
+        (None, _) if *program == Program::Builtin => Ok(Some(
+            "--warm has no effect: the built-in shell starts each test without loading the engine anew".into(),
+        )),
+        (None, _) => Err(HostError::Cold(host.kind.clone())),
+        (Some(warm), Some(option)) if !warm.has_new_runtime => Ok(Some(format!(
+            "--warm has no effect with {option}: the host {} does not give each test a new runtime",
+            host.kind
+        ))),
+        (Some(_), _) => Ok(None),
     }
 }
 

@@ -4,6 +4,8 @@
 //! Otherwise the probe drafts hosts, and keeps what passes the [checks](super::checks). These run through the same templates
 //! and the same judge as real tests, so that a draft is never better here than in a run. What no draft can do is skipped.
 
+mod warm;
+
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::ffi::OsString;
@@ -29,6 +31,9 @@ use crate::kit::options::{Listings, Options};
 const MAX_TIME: Duration = Duration::from_secs(20);
 /// The number of bytes that a script may print.
 const MAX_OUTPUT: usize = 1 << 20;
+
+/// The file that the shell gets, in the stand-in for a checkout.
+const COMPILED: &str = "test/compiled.js";
 
 /// The prelude of all drafts.
 const PRELUDE: &str = include_str!("../../../conf/hosts/probed.js");
@@ -283,6 +288,9 @@ impl ShellProbe {
             };
             results.push((*check, problem));
         }
+        if host.warm.is_some() {
+            results.extend(probe.check_warm(&host)?);
+        }
         Ok(results)
     }
 
@@ -524,23 +532,30 @@ impl ShellProbe {
         })
     }
 
+    /// Writes a check as the test with this name. Returns the checkout, and the test.
+    fn write_check(
+        &self,
+        host: &Host,
+        check: &HostCheck,
+        name: &str,
+    ) -> Result<(ReadRoot, TestSource), HostError> {
+        let root = ReadRoot::confined(self.dir.path(), []).map_err(|error| self.error(error))?;
+        let file = format!("test/{name}.js");
+        let text = format!("/*---\n{}\n---*/\n{}\n", check.matter, check.code).into_bytes();
+        self.files
+            .replace(file.as_ref(), &text)
+            .map_err(|error| self.error(error))?;
+        let matter = Frontmatter::read(&text).unwrap_or_default();
+        Ok((root, TestSource::new(host, name, file, matter, &text)))
+    }
+
     /// Runs a check. Returns its judge and its output; `None` if the host cannot run such tests.
     fn attempt(
         &self,
         host: &Host,
         check: &HostCheck,
     ) -> Result<Option<(Judge, Output)>, HostError> {
-        const FILE: &str = "test/check.js";
-        let root = ReadRoot::confined(self.dir.path(), []).map_err(|error| self.error(error))?;
-        let text = format!("/*---\n{}\n---*/\n{}\n", check.matter, check.code);
-        self.files
-            .replace(FILE.as_ref(), text.as_bytes())
-            .map_err(|error| self.error(error))?;
-        let source = TestSource {
-            matter: Frontmatter::read(text.as_bytes()).unwrap_or_default(),
-            file: FILE.into(),
-            ..TestSource::default()
-        };
+        let (root, source) = self.write_check(host, check, "check")?;
         // This fails only for includes, of which checks have none.
         let Ok(Some(half)) = source.half(host, source.matter.has_flag("onlyStrict"), &root) else {
             return Ok(None);
@@ -558,18 +573,32 @@ impl ShellProbe {
         self.listings.limit(Instant::now()).0.min(MAX_TIME)
     }
 
-    /// Runs the shell on a file and its harness, unless that was done before.
-    fn run(&self, args: &[Arg], files: Assembled) -> Result<Output, HostError> {
-        const COMPILED: &str = "test/compiled.js";
+    /// Returns the command of the shell with these arguments of a host.
+    fn command_with(&self, args: &[Arg]) -> ListCommand {
         let compiled = self.dir.path().join(COMPILED);
-        let harness = harness_path(&compiled);
         let mut argv = self.command.clone();
         argv.extend(args.iter().map(|arg| match arg {
             Arg::Compiled => compiled.clone().into(),
-            Arg::Harness => harness.clone().into(),
+            Arg::Harness => harness_path(&compiled).into(),
             arg => arg.resolve(self.dir.path()),
         }));
-        let attempt = (argv.clone(), files.file.clone(), files.harness.clone());
+        ListCommand {
+            argv,
+            env: Default::default(),
+            unset_env: Vec::new(),
+            timeout: self.time_limit(),
+            max_output: MAX_OUTPUT,
+        }
+    }
+
+    /// Runs the shell on a file and its harness, unless that was done before.
+    fn run(&self, args: &[Arg], files: Assembled) -> Result<Output, HostError> {
+        let command = self.command_with(args);
+        let attempt = (
+            command.argv.clone(),
+            files.file.clone(),
+            files.harness.clone(),
+        );
         if let Some(output) = self.outputs.borrow().get(&attempt) {
             return Ok(output.clone());
         }
@@ -582,13 +611,6 @@ impl ShellProbe {
                 &files.harness.unwrap_or_default(),
             )
             .map_err(|error| self.error(error))?;
-        let command = ListCommand {
-            argv,
-            env: Default::default(),
-            unset_env: Vec::new(),
-            timeout: self.time_limit(),
-            max_output: MAX_OUTPUT,
-        };
         let output = Output::from(
             self.listings
                 .run(&command)

@@ -5,7 +5,7 @@ use std::fs;
 use support::runs::text;
 use support::{Fixture, runner_path, says};
 
-use super::project::{Defect, ENGINE, Project};
+use super::project::{Defect, ENGINE, Project, THOROUGH_HOST};
 
 #[test]
 fn the_mark_of_the_end_changes_no_test() {
@@ -287,4 +287,38 @@ fn init_finds_no_engine_in_a_program_that_only_has_the_name_of_its_project() {
     let ran = tree.subcommand(&["init"]);
     assert!(ran.all().contains("found no engine"), "{}", ran.all());
     assert!(!tree.path("runner.toml").exists());
+}
+
+#[test]
+fn host_check_finds_what_a_warm_engine_does_wrong() {
+    let project = Project::new();
+    let check = |old: &str, new: &str| {
+        assert!(THOROUGH_HOST.contains(old));
+        project
+            .tree
+            .file("host.toml", THOROUGH_HOST.replace(old, new));
+        project
+            .tree
+            .subcommand(&["host", "check", ENGINE, "--host", "host.toml"])
+    };
+    says(&check("", ""), 0, &["yes  --warm: no state passes"]);
+    for (old, new, words) in [
+        (
+            "Done:\" + line[1]",
+            "Done:7\" + line[1]",
+            "where only the line",
+        ),
+        (
+            "realm.global.sum = sum",
+            "realm.global.Math = Math",
+            "'built-in objects are new' is FAIL warm",
+        ),
+        (
+            "setTimeout(() => {",
+            "((f) => f())(() => {",
+            "'promise jobs run' is FAIL warm",
+        ),
+    ] {
+        says(&check(old, new), 1, &[words, "cannot be trusted"]);
+    }
 }

@@ -6,7 +6,7 @@ use support::machine::Machine;
 use support::runs::{lines, text};
 use support::{Ran, add_words, json, runner_path, until};
 
-use super::project::{Defect, ENGINE, Project, SHELL_COPY};
+use super::project::{Defect, ENGINE, Project, SHELL_COPY, THOROUGH_HOST};
 
 /// The options that write all reports. The events come last.
 const REPORTS: [&str; 8] = [
@@ -209,7 +209,20 @@ fn with_retries() {
 #[test]
 fn warm() {
     let project = Project::new();
-    check_with(&project, &[KNOWN, ["--warm=4", "--warm-check=0"]].concat());
+    check_with(
+        &project,
+        &[&KNOWN[..], &["--warm=4", "--warm-check=0", "--no-history"]].concat(),
+    );
+}
+
+#[test]
+fn warm_with_failures_that_count() {
+    let project = Project::new();
+    project.tree.file("host.toml", THOROUGH_HOST);
+    // Without a history, no test runs cold because it has failed under the fault before.
+    let options = [&KNOWN[..], &["--warm=4", "--warm-check=0", "--no-history"]].concat();
+    support::says(&project.run(&options), 0, &["; 4 warm"]);
+    check_with(&project, &options);
 }
 
 #[test]

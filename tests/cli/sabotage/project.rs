@@ -23,6 +23,32 @@ for (var line; (line = /^([0-9]+) (.*)/.exec(readline())); ) {
 file = '["%{quoted-harness}", "%{quoted-strict}%{quoted-test}"]'
 "#;
 
+/// The host of an engine that also reports errors and runs promise jobs when it is warm, so that negative tests,
+/// asynchronous tests and known failures count there. Such a test ends that engine with the exit code 87, which `has` takes
+/// for the word in its source.
+pub const THOROUGH_HOST: &str = r#"extends = "builtin"
+[warm]
+args = ["--test262", "%{compiled-harness}"]
+harness = """
+var hasMet = false;
+(function serve() {
+  var line = /^([0-9]+) (.*)/.exec(readline()), code = 0;
+  if (!line) return hasMet && quit(87);
+  var realm = $262.createRealm(), sources = (0, eval)(read(line[2]));
+  realm.global.sum = sum;
+  realm.global.Promise = Promise;
+  hasMet ||= /KNOWN|NEGATIVE/.test(sources[1]);
+  try {
+    sources.forEach((source) => realm.evalScript(source));
+  } catch (error) {
+    printErr("Test262:Uncaught:" + error.constructor.name + ": " + error.message);
+    code = 1;
+  }
+  setTimeout(() => { print("Flotilla:Done:" + line[1] + ":" + code); serve(); });
+})();"""
+file = '["%{quoted-harness}", "%{quoted-strict}%{quoted-test}"]'
+"#;
+
 /// The tests: name, frontmatter and code. Only `known` fails on a healthy engine.
 const TESTS: [(&str, &str, &str); 6] = [
     ("sum", "flags: [noStrict]", "assert(sum(2, 2) === 4);"),
@@ -87,7 +113,7 @@ impl Project {
 real='{} shell'
 [ -x {SHELL_COPY} ] && real='{SHELL_COPY} shell'
 for file; do :; done
-has() {{ grep -qs "$1" "$file"; }}
+has() {{ [ $code = 87 ] || grep -qs "$1" "$file"; }}
 $real -e 'var sum = (a, b) => a + b, later = (code) => {{ setTimeout(() => quit(code)); }}; {before}' "$@"
 code=$?
 {after}

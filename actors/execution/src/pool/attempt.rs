@@ -9,12 +9,10 @@ use std::time::Duration;
 use flotilla_judge::{Judging, RegexCache, has_native_stack};
 use flotilla_messages::port::work::JudgedRun;
 use flotilla_messages::{
-    Comparison, Judgement, Memory, Outcome, Output, Recipe, SetupCommand, Stacks, Streams,
-    TestCase, WarmRun, Warmth,
+    Comparison, Judgement, Memory, Outcome, Output, SetupCommand, Stacks, Streams, TestCase,
 };
 use flotilla_os::process::{
-    Ended, FORK_SERVER, Launch, Limits, LongReader, ProcessError, Resident, SerialLock, StopSwitch,
-    Worker,
+    Ended, FORK_SERVER, Launch, Limits, LongReader, ProcessError, SerialLock, StopSwitch, Worker,
 };
 
 use super::baseline;
@@ -27,7 +25,8 @@ use super::residents::{FORKS_PER_SERVER, can_fork};
 use super::scratch_dir::{ScratchDir, ScratchError};
 use super::stacks::StackCollector;
 use super::surroundings::Surroundings;
-use crate::executor::{BaselineTrial, Failed, Judged, LeaseId, LeaseResult};
+use super::warm::WarmSlot;
+use crate::executor::{BaselineTrial, Failed, LeaseId, LeaseResult};
 
 /// The time between SIGTERM and SIGKILL for a setup command that exceeds its time limit.
 const SETUP_GRACE: Duration = Duration::from_secs(2);
@@ -35,16 +34,6 @@ const SETUP_GRACE: Duration = Duration::from_secs(2);
 const SETUP_OUTPUT: usize = 64 << 10;
 /// Number of bytes that are kept at least until the verdict, for a judge that needs all of them.
 const WHOLE_OUTPUT: usize = 16 << 20;
-/// A test that takes longer in a warm engine, or prints more, runs in a process of its own. With the test's own time
-/// limit, a hang would cost that twice.
-const WARM_LIMITS: Limits = Limits {
-    timeout: Duration::from_secs(10),
-    grace: None,
-    abort: false,
-    cap: 64 << 10,
-};
-/// If no test comes for so long, the run may have no more for this machine.
-const LAST_TEST_PATIENCE: Duration = Duration::from_millis(200);
 
 /// The signals with which a program crashes. Others come from outside, so a stack would say nothing.
 const CRASH_SIGNALS: [&str; 7] = [
@@ -68,10 +57,7 @@ pub(super) struct Attempt<'a> {
     pub(super) started: Option<&'a mut dyn FnMut(&TestCase)>,
     /// Is called if the test passes and is then run on the baseline as well.
     pub(super) baseline_tried: &'a dyn Fn(BaselineTrial),
-    /// Gets the reason if a warm engine crashes at its end. The next result of the slot takes it along.
-    pub(super) warm_crash: &'a mut Option<String>,
-    /// The tests that the slot's warm engine has run since it started.
-    pub(super) warm_tests: &'a mut Vec<Recipe>,
+    pub(super) warm: &'a mut WarmSlot,
 }
 
 impl<'a> Attempt<'a> {
@@ -101,10 +87,7 @@ impl<'a> Attempt<'a> {
 
         let mut result = self.run_warm_or_cold(case, isolated);
         if let LeaseResult::Judged(judged) = &mut result {
-            self.retire_idle_engines(&judged.case);
-            if let Some(crash) = self.warm_crash.take() {
-                judged.run.output.diagnosis_mut().warm_crash = Some(crash);
-            }
+            self.report_ends_of_engines(judged);
         }
         if let Some(baseline) = &setup.exec.baseline
             && let LeaseResult::Judged(judged) = &result
@@ -123,133 +106,8 @@ impl<'a> Attempt<'a> {
         result
     }
 
-    /// Runs the test in a warm engine if it may, and in a process of its own if that does not settle it.
-    fn run_warm_or_cold(&mut self, case: TestCase, isolated: bool) -> LeaseResult {
-        let Some(warm) = self.warm_run(&case) else {
-            return self.run_cold(case, isolated);
-        };
-        // Only a pass counts from a warm engine, because earlier tests may have left their traces
-        // there. A sample of the passes is checked in a new process as well.
-        let passed = self.pass_warm(&case, warm);
-        let has_passed = passed.is_some();
-        if !warm.checked
-            && let Some((output, judgement)) = passed
-        {
-            let run = self.evidence(&case).complete(output, judgement);
-            return LeaseResult::Judged(Box::new(Judged::new(case, run)));
-        }
-        if self.switch.is_raised() {
-            return LeaseResult::Withdrawn;
-        }
-        let mut result = self.run_cold(case, isolated);
-        if has_passed
-            && let LeaseResult::Judged(judged) = &mut result
-            && judged.run.judgement.outcome != Outcome::Pass
-        {
-            // A warm engine has hidden a failure, so this pool uses none from now on.
-            judged.run.output.warmth = Some(Warmth::Refuted);
-            self.control.engines.end();
-        }
-        result
-    }
-
-    /// Returns how a test runs in a warm engine, if it may here.
-    fn warm_run<'c>(&self, case: &'c TestCase) -> Option<&'c WarmRun> {
-        let is_viewed = self.setup().viewer.is_some();
-        if is_viewed || !self.control.engines.are_used() || !case.expectation.allows(Outcome::Pass)
-        {
-            return None;
-        }
-        case.warm.as_deref()
-    }
-
-    /// Returns the output of a test if it passes in a warm engine.
-    fn pass_warm(&mut self, case: &TestCase, warm: &WarmRun) -> Option<(Output, Judgement)> {
-        self.announce(case);
-        let setup = self.setup();
-        let root = setup.launcher.root();
-        // If the file cannot be made, the run in a new process reports why.
-        let file = self.scratch_dir.put(&warm.recipe, root).ok()?;
-        let argv = case.argv_with(&warm.args, root, &setup.builtin, Some(&file));
-        let marker = setup.run.value(self.lease);
-        let launch = Launch::plain(&argv, &case.env, &case.unset_env, &marker);
-        let limits = Limits {
-            timeout: case.timeout.min(WARM_LIMITS.timeout),
-            ..WARM_LIMITS
-        };
-        let slot = self.scratch_dir.slot();
-        if let Some(spent) = self
-            .control
-            .engines
-            .take_spent(slot, launch, warm.tests.get())
-        {
-            self.retire(spent, case);
-        }
-        let engines = &self.control.engines;
-        if !engines.has_one(slot) {
-            self.warm_tests.clear();
-        }
-        let run = |engine: &mut _| self.worker.run_warm(engine, &file, limits, self.switch);
-        let Some(mut output) = engines.with(slot, &setup.launcher, launch, warm.tests.get(), run)
-        else {
-            if let Some(engine) = self.recreate_engine(launch) {
-                self.retire(engine, case);
-            }
-            return None;
-        };
-        self.warm_tests.push(warm.recipe.clone());
-        if let Some(client) = &setup.client {
-            client.rewrite(&mut output);
-        }
-        let judgement = Judging::new(&case.judge, None).judge(&output, self.regexes)?;
-        (judgement.outcome == Outcome::Pass).then_some((output, judgement))
-    }
-
-    /// Returns a warm engine that has run the same tests as the one which a test has just cost this slot. That one could
-    /// not [end by itself](Self::retire), so its passes are not proved yet.
-    fn recreate_engine(&mut self, launch: Launch<'_>) -> Option<Resident> {
-        if self.warm_tests.is_empty() {
-            return None;
-        }
-        let launcher = &self.setup().launcher;
-        let mut engine = Resident::start(launcher, launch).ok()?;
-        for recipe in std::mem::take(self.warm_tests) {
-            let file = self.scratch_dir.put(&recipe, launcher.root()).ok()?;
-            self.worker
-                .run_warm(&mut engine, &file, WARM_LIMITS, self.switch)?;
-        }
-        Some(engine)
-    }
-
-    /// Ends the idle warm engines if this test may be the last one. Afterwards, no result could tell of their crashes.
-    fn retire_idle_engines(&mut self, case: &TestCase) {
-        let control = self.control;
-        if !control.engines.has_idle() || control.await_lease(LAST_TEST_PATIENCE) {
-            return;
-        }
-        while let Some(engine) = control.engines.take_idle() {
-            self.retire(engine, case);
-        }
-    }
-
-    /// Lets a warm engine end by itself. Leaks and some corruption show only then, and a test that caused them would have
-    /// crashed in a process of its own. `case` is any test of the suite.
-    fn retire(&mut self, engine: Resident, case: &TestCase) {
-        let Some(output) = self.worker.retire(engine, WARM_LIMITS, self.switch) else {
-            return;
-        };
-        let judgement = flotilla_judge::judge(&case.judge, &output, None);
-        if judgement.outcome != Outcome::Crash {
-            return;
-        }
-        let run = self.evidence(case).complete(output, judgement);
-        *self.warm_crash = run.judgement.why.map(|why| self.for_client(why));
-        // Each further test runs alone, where such a crash is its own.
-        self.control.engines.end();
-    }
-
     /// Runs the test in a process of its own. `isolated`: the process gets a network namespace.
-    fn run_cold(&mut self, case: TestCase, isolated: bool) -> LeaseResult {
+    pub(super) fn run_cold(&mut self, case: TestCase, isolated: bool) -> LeaseResult {
         let control = self.control;
         let setup = self.setup();
         let root = setup.launcher.root();
@@ -535,7 +393,7 @@ impl<'a> Attempt<'a> {
                         .run_forked(server, args, limits, long, self.switch, launch.inspector)
                         .ok_or(())
                 };
-                until_judged(setup, regexes, case, expected, limits, once).ok()
+                until_judged(setup, regexes, case, expected, limits, once)
             };
             let servers = &self.control.servers;
             let forked = servers.with(
@@ -545,8 +403,11 @@ impl<'a> Attempt<'a> {
                 FORKS_PER_SERVER,
                 in_forks,
             );
-            if forked.is_some() || self.switch.is_raised() {
-                return Ok(forked.flatten());
+            if let Some(Ok(ran)) = forked {
+                return Ok(ran);
+            }
+            if self.switch.is_raised() {
+                return Ok(None);
             }
         }
         until_judged(
@@ -588,7 +449,7 @@ impl<'a> Attempt<'a> {
     }
 
     /// Replaces the paths of this machine in a text, which a client must not see.
-    fn for_client(&self, text: String) -> String {
+    pub(super) fn for_client(&self, text: String) -> String {
         match &self.setup().client {
             Some(client) => client.rewrite_text(text),
             None => text,
@@ -596,7 +457,7 @@ impl<'a> Attempt<'a> {
     }
 
     /// Returns the evidence of a test that has neither an expected file nor a made one.
-    fn evidence<'c>(&self, case: &'c TestCase) -> RunEvidence<'c>
+    pub(super) fn evidence<'c>(&self, case: &'c TestCase) -> RunEvidence<'c>
     where
         'a: 'c,
     {
@@ -611,13 +472,13 @@ impl<'a> Attempt<'a> {
         }
     }
 
-    fn announce(&mut self, case: &TestCase) {
+    pub(super) fn announce(&mut self, case: &TestCase) {
         if let Some(started) = self.started.take() {
             started(case);
         }
     }
 
-    fn setup(&self) -> &'a Setup {
+    pub(super) fn setup(&self) -> &'a Setup {
         &self.control.setup
     }
 }

@@ -29,6 +29,7 @@ mod runner;
 mod scratch_dir;
 mod stacks;
 mod surroundings;
+mod warm;
 
 pub use self::baseline::BUILTIN_ENGINE;
 pub use self::client_paths::ClientPaths;

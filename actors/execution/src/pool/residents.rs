@@ -29,42 +29,46 @@ pub(super) struct Residents {
 
 impl Residents {
     /// Calls `work` with a process for `launch`, which is replaced after `max_tests` tests. Returns `None` if no process is
-    /// available. If `work` returns `None`, the process is ended.
-    pub(super) fn with<T>(
+    /// available. If `work` fails, the process is ended.
+    pub(super) fn with<T, E>(
         &self,
         slot: usize,
         launcher: &Launcher,
         launch: Launch<'_>,
         max_tests: u32,
-        work: impl FnOnce(&mut Resident) -> Option<T>,
-    ) -> Option<T> {
+        work: impl FnOnce(&mut Resident) -> Result<T, E>,
+    ) -> Option<Result<T, E>> {
         if !self.are_used() {
             return None;
         }
-        let kept = self.kept().remove(&slot);
-        let resident = match kept {
+        let resident = match self.take(slot) {
             Some(kept) if kept.fits(launch, max_tests) => Ok(kept),
             _ => Resident::start(launcher, launch),
         };
         let result = match resident {
             Ok(mut resident) => {
                 let result = work(&mut resident);
-                if result.is_some() {
+                if result.is_ok() {
                     self.kept().insert(slot, resident);
                 }
-                result
+                Some(result)
             }
             Err(error) => {
                 log::debug!("cannot start a resident process: {error}");
                 None
             }
         };
-        if result.is_some() {
+        if matches!(result, Some(Ok(_))) {
             self.is_proven.store(true, Relaxed);
         } else if !self.is_proven.load(Relaxed) {
             self.failures.fetch_add(1, Relaxed);
         }
         result
+    }
+
+    /// Takes the process of a slot.
+    pub(super) fn take(&self, slot: usize) -> Option<Resident> {
+        self.kept().remove(&slot)
     }
 
     /// Takes the process of a slot if [`Self::with`] would replace it.

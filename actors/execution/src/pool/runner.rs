@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use actix::{Actor, Handler, Message, SyncContext};
 use flotilla_judge::RegexCache;
-use flotilla_messages::Recipe;
 use flotilla_messages::TestCase;
 use flotilla_os::process::Worker;
 
@@ -15,6 +14,7 @@ use super::attempt::Attempt;
 use super::control::Control;
 use super::control::{LeasedTest, QueuedTest};
 use super::scratch_dir::ScratchDir;
+use super::warm::WarmSlot;
 use crate::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, Failed, LeaseId, LeaseResult};
 
 /// Takes the events of a pool, on its threads: passes them to the scheduler, or to the pipe of a job process.
@@ -41,10 +41,7 @@ struct Tools {
     worker: Worker,
     scratch_dir: ScratchDir,
     regexes: RegexCache,
-    /// See [`Attempt::warm_crash`].
-    warm_crash: Option<String>,
-    /// See [`Attempt::warm_tests`].
-    warm_tests: Vec<Recipe>,
+    warm: WarmSlot,
 }
 
 impl ProcessRunner {
@@ -140,8 +137,7 @@ impl ProcessRunner {
                 worker: &mut tools.worker,
                 scratch_dir: &mut tools.scratch_dir,
                 regexes: &tools.regexes,
-                warm_crash: &mut tools.warm_crash,
-                warm_tests: &mut tools.warm_tests,
+                warm: &mut tools.warm,
                 serial_lock: &mut serial_lock,
                 started: Some(&mut started),
             };
@@ -177,8 +173,7 @@ impl ProcessRunner {
                 worker: Worker::new()?.measuring(setup.exec.memory),
                 scratch_dir: ScratchDir::new(&setup.scratch, self.slot),
                 regexes: RegexCache::default(),
-                warm_crash: None,
-                warm_tests: Vec::new(),
+                warm: WarmSlot::default(),
             },
         };
         Ok(self.tools.insert(tools))

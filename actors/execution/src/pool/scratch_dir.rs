@@ -5,6 +5,7 @@
     reason = "files are created anew, which follows no link"
 )]
 
+use std::collections::HashMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Seek as _, Write as _};
 use std::path::{Path, PathBuf};
@@ -17,6 +18,8 @@ use flotilla_os::process::scratch;
 
 /// The name of the file. The test's imports are next to it under their original names, which never begin like this.
 pub const NAME: &str = ".flotilla-compiled.js";
+/// The number of bytes of shared files that a thread keeps. All of test262's harness has less than half of that.
+const MAX_SHARED: usize = 1 << 20;
 
 /// Why a file cannot be put together. The message reads well after "cannot put the test together: ".
 #[derive(Debug, thiserror::Error)]
@@ -54,10 +57,19 @@ pub(super) struct ScratchDir {
     file: ReusedFile,
     /// The file that the engine reads before `file`.
     harness: ReusedFile,
+    shared: SharedFiles,
     links: Vec<PathBuf>,
     slot: usize,
     /// The directory that the running test was given.
     given: Option<PathBuf>,
+}
+
+/// The files that many recipes have, such as a harness. Each is read once for a run.
+#[derive(Debug, Default)]
+struct SharedFiles {
+    contents: HashMap<PathBuf, Vec<u8>>,
+    /// The number of bytes in `contents`.
+    size: usize,
 }
 
 /// A file that is overwritten again and again, and its length in bytes.
@@ -76,6 +88,7 @@ impl ScratchDir {
             dir,
             file,
             harness,
+            shared: SharedFiles::default(),
             links: Vec::new(),
             slot,
             given: None,
@@ -137,8 +150,15 @@ impl ScratchDir {
         recipe: &Recipe,
         root: &ReadRoot,
     ) -> Result<PathBuf, ScratchError> {
-        let Assembled { file, harness } =
-            recipe.assemble(root, |path| read_tree_file(root, path))?;
+        let test_file = recipe.test_file().map(|file| root.join(file));
+        let read = |path: &Path| {
+            if test_file.as_deref() == Some(path) {
+                read_tree_file(root, path)
+            } else {
+                self.shared.read(root, path)
+            }
+        };
+        let Assembled { file, harness } = recipe.assemble(root, read)?;
         let path = self.dir.join(NAME);
         match self
             .write(&path, &file, harness.as_deref())
@@ -181,6 +201,20 @@ impl ScratchDir {
             self.links.push(link);
         }
         Ok(())
+    }
+}
+
+impl SharedFiles {
+    fn read(&mut self, root: &ReadRoot, path: &Path) -> io::Result<Vec<u8>> {
+        if let Some(bytes) = self.contents.get(path) {
+            return Ok(bytes.clone());
+        }
+        let bytes = read_tree_file(root, path)?;
+        if self.size + bytes.len() <= MAX_SHARED {
+            self.size += bytes.len();
+            self.contents.insert(path.to_owned(), bytes.clone());
+        }
+        Ok(bytes)
     }
 }
 

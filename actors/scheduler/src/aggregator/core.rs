@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use flotilla_execution::executor::LeaseResult;
-use flotilla_messages::untrusted::{SHORT, untrusted_text};
+use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::{
     Asked, Captured, CaseId, Counts, Event, EventKind, ExitCode, InfraError, Moment, Omission,
     Progress, RunEnd, RunStatus, StopReason, Summary, TestReport,
@@ -168,7 +168,7 @@ impl AggregatorCore {
 
     fn verdict(&mut self, now: Moment, mut report: TestReport, events: &mut Vec<Event>) {
         self.last_verdict = now.instant;
-        self.policy.omissions.extend(doubt_of_warm_passes(&report));
+        self.policy.omissions.extend(doubt_of_warm_results(&report));
         report.fails_as_flaky = self.policy.flaky_fails && report.flaky();
         if report.as_expected
             && !report.flaky()
@@ -200,23 +200,23 @@ impl AggregatorCore {
     }
 }
 
-/// Returns what a run lacks if a result tells of a warm engine that has crashed at its end. It is not known which of that
-/// engine's tests is the cause, and all have their verdicts.
-fn doubt_of_warm_passes(report: &TestReport) -> Option<Omission> {
+/// Returns what a run lacks if a result tells of a warm engine that cannot be trusted, such as one that has crashed at its
+/// end. It is not known which of that engine's tests is the cause, and all have their verdicts.
+fn doubt_of_warm_results(report: &TestReport) -> Option<Omission> {
     let mut attempts = report.attempts().chain(report.refuted.as_deref());
-    let crash = attempts.find_map(|attempt| {
+    let doubt = attempts.find_map(|attempt| {
         attempt
             .output
             .as_ref()?
             .diagnosis
             .as_ref()?
-            .warm_crash
+            .warm_doubt
             .as_ref()
     })?;
     Some(Omission {
         reason: format!(
-            "the test that made a warm engine crash at its end; run without --warm to find it ({})",
-            untrusted_text(crash, SHORT)
+            "proof of the warm verdicts; run without --warm ({})",
+            untrusted_text(doubt, LONG)
         ),
         exit_code: ExitCode::Broken,
     })

@@ -43,6 +43,12 @@ pub enum ReportError {
         .0.display()
     )]
     OtherForm(PathBuf),
+    /// `--write-expectations` has no file, and the usual one is not among `--expectations`.
+    #[error(
+        "will not replace {}, which this run does not read; add it to `expectations` in runner.toml, or name a file",
+        .0.display()
+    )]
+    UnreadList(PathBuf),
 }
 
 impl ReportError {
@@ -62,7 +68,8 @@ impl ReportError {
             | Self::OwnFile(..)
             | Self::WrongName(..)
             | Self::NoListName(_)
-            | Self::OtherForm(_) => ExitCode::Usage,
+            | Self::OtherForm(_)
+            | Self::UnreadList(_) => ExitCode::Usage,
         }
     }
 

@@ -44,6 +44,10 @@ pub struct Expectations {
     unrun: BTreeSet<String>,
     /// Whether later files of `--expectations` override the list.
     is_overridden: bool,
+    /// Whether the list gets lines for the failures that only imported lists expect.
+    takes_over: bool,
+    /// The number of tests that have got such lines.
+    taken_over: Cell<usize>,
 }
 
 /// What the file of a list has before the run.
@@ -110,6 +114,8 @@ impl Expectations {
             skipped_by_list: Cell::default(),
             unrun: BTreeSet::new(),
             is_overridden: false,
+            takes_over: false,
+            taken_over: Cell::default(),
         }
     }
 
@@ -120,6 +126,13 @@ impl Expectations {
             is_overridden,
             ..self
         }
+    }
+
+    /// Sets whether an updated list gets lines for the failures that only imported lists expect, so that it can replace
+    /// those.
+    #[must_use]
+    pub fn taking_over(self, takes_over: bool) -> Self {
+        Self { takes_over, ..self }
     }
 
     fn add(&mut self, report: &TestReport) {
@@ -188,8 +201,12 @@ impl Expectations {
         match self.old {
             OldList::Updated(_) => {
                 let tests = tests_with(|ended| ended.is_unexpected);
+                let taken_over = match self.taken_over.get() {
+                    0 => String::new(),
+                    count => format!(", and for {} of imported lists", counted(count, "test")),
+                };
                 format!(
-                    "updated {path} for {tests} with an unexpected outcome; a new run {outlook}"
+                    "updated {path} for {tests} with an unexpected outcome{taken_over}; a new run {outlook}"
                 )
             }
             OldList::Replaced { .. } => {
@@ -247,9 +264,9 @@ impl Expectations {
             .map(|(name, _)| name.clone());
         let halves = (self.find)(&halves.collect());
         for (name, parts) in listed() {
-            let ran_in = |strict: bool| parts.keys().any(|part| part.strict == strict);
-            let in_tree = halves.get(name).map(|test| &test.parts);
-            let has_other = in_tree.is_some_and(|all| all.iter().any(|part| !ran_in(part.strict)));
+            let has_other = halves
+                .get(name)
+                .is_some_and(|test| has_other_mode(test, parts));
             lines.extend(lines_of(&listed_name(name, &halves), parts, has_other));
         }
         lines
@@ -257,10 +274,12 @@ impl Expectations {
 
     /// Returns the known list with what was unexpected.
     fn updated(&self, known: &[u8]) -> Vec<u8> {
+        let may_change =
+            |ended: &Ended| ended.is_unexpected || self.takes_over && ended.is_notable();
         let changed = self
             .tests
             .iter()
-            .filter(|(_, parts)| parts.values().any(|ended| ended.is_unexpected));
+            .filter(|(_, parts)| parts.values().any(may_change));
         let found = (self.find)(&changed.clone().map(|(name, _)| name.clone()).collect());
         let mut lines: Vec<Vec<u8>> = known
             .split(|byte| *byte == b'\n')
@@ -271,6 +290,15 @@ impl Expectations {
         let mut added = Vec::new();
         for (name, parts) in changed {
             let listed = found.get(name).cloned().unwrap_or_default();
+            if self.takes_over && listed.is_imported && listed.entries.is_empty() {
+                self.taken_over.update(|count| count + 1);
+                added.extend(lines_of(
+                    &listed.name,
+                    parts,
+                    has_other_mode(&listed, parts),
+                ));
+                continue;
+            }
             let mut new = Vec::new();
             for (part, ended) in parts.iter().filter(|(_, ended)| ended.is_unexpected) {
                 let covering: Vec<&ListedEntry> = listed
@@ -388,6 +416,12 @@ fn all_ended(ran: &BTreeMap<TestPart, Ended>, parts: &BTreeSet<TestPart>, like: 
             .is_some_and(|ended: &Ended| ended.words() == like.words())
     };
     !parts.is_empty() && parts.iter().all(is_alike)
+}
+
+/// Returns whether a test has a mode in which it has not run.
+fn has_other_mode(test: &ListedTest, ran: &BTreeMap<TestPart, Ended>) -> bool {
+    let ran_in = |strict: bool| ran.keys().any(|part| part.strict == strict);
+    test.parts.iter().any(|part| !ran_in(part.strict))
 }
 
 /// Returns the lines of a test in a new list: one for each mode if the modes differ, or if only one of them ran.

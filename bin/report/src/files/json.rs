@@ -113,7 +113,7 @@ pub struct JsonCounts {
     leaked: u64,
     /// The tests of `passed` whose result is from the action cache of `--remote`.
     cached: u64,
-    /// The tests of `passed` whose result is from a warm engine.
+    /// The passes and known failures whose result is from a warm engine.
     warm: u64,
     not_run: u64,
     /// False if the run ended before all tests were listed.

@@ -282,8 +282,12 @@ impl<'a> Reporters<'a> {
             None => None,
         };
         let bytes = self.files.old_content(path)?;
+        let is_projects_list = self.outputs.files.is_projects_list;
         let old = match index {
             Some(_) => OldList::Updated(bytes),
+            None if is_projects_list && !bytes.is_empty() => {
+                return Err(ReportError::UnreadList(path.to_owned()));
+            }
             None => OldList::replaced(&bytes, self.context),
         };
         // A list may lie among the tests, but a file of another kind there is one of them.
@@ -305,7 +309,8 @@ impl<'a> Reporters<'a> {
         let is_overridden = index.is_some_and(|index| index + 1 < subject.expectations.len());
         Ok(
             Expectations::new(file, old, find, Arc::<Products>::clone(products))
-                .overridden(is_overridden),
+                .overridden(is_overridden)
+                .taking_over(is_projects_list),
         )
     }
 

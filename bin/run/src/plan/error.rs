@@ -78,6 +78,12 @@ pub enum PlanError {
     /// One of TESTS was meant as a subcommand.
     #[error("'{0}' is a subcommand and must come first: runner {0} ...")]
     LateSubcommand(String),
+    /// The word after `--write-expectations` was meant as one of TESTS.
+    #[error(
+        "will not write to '{list}', which names tests; to update the project's list for them: runner {list} --write-expectations",
+        list = .0.display()
+    )]
+    ListNamesTests(PathBuf),
     /// The tests have no scores.
     #[error("--conformance works only for test262 on any engine, or in a checkout of Node.js")]
     NoConformance,
@@ -173,6 +179,7 @@ impl PlanError {
                 ExitCode::Broken
             }
             Self::Root(..)
+            | Self::ListNamesTests(_)
             | Self::Products(_)
             | Self::Filter(_)
             | Self::TestList(_)

@@ -13,7 +13,7 @@ mod recall;
 mod rerun;
 mod setup;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -37,7 +37,7 @@ pub use self::recall::recall;
 use self::rerun::SelectedCases;
 pub use self::setup::{Intent, TreeSetup};
 use crate::history::History;
-use crate::request::{LastRun, Order, Recalled, Request, Selection};
+use crate::request::{LastRun, Order, Outputs, Recalled, Request, Selection};
 use crate::slots::wanted_slots;
 use crate::tree::root::TreeRoot;
 use crate::tree::{left_out, preparation};
@@ -91,6 +91,12 @@ pub fn plan(request: &Request, intent: Intent) -> Result<Plan, PlanError> {
         .policy
         .total_timeout
         .and_then(|limit| Instant::now().checked_add(limit));
+    if let Some(list) = &request.outputs.files.write_expectations
+        && intent == Intent::Run
+        && names_tests(list, request)
+    {
+        return Err(PlanError::ListNamesTests(list.clone()));
+    }
     let mut setup = TreeSetup::for_tests(request, intent)?;
     setup.options.listings.end = deadline;
     let recalled =
@@ -100,6 +106,26 @@ pub fn plan(request: &Request, intent: Intent) -> Result<Plan, PlanError> {
     }
     Plan::new(setup, Arc::clone(&recalled), request, intent)
         .map_err(|error| matching::with_places(matching::explained(error, request), &recalled))
+}
+
+/// Whether the file of `--write-expectations` would select tests if it were one of TESTS.
+fn names_tests(list: &Path, request: &Request) -> bool {
+    if list
+        .extension()
+        .is_some_and(|end| end == "txt" || end == "list")
+    {
+        return false;
+    }
+    let as_tests = Request {
+        selection: Selection {
+            tests: vec![list.to_string_lossy().into_owned()],
+            may_be_part: !list.exists(),
+            ..Selection::default()
+        },
+        outputs: Outputs::default(),
+        ..request.clone()
+    };
+    plan(&as_tests, Intent::List).is_ok()
 }
 
 impl Plan {

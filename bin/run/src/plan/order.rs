@@ -5,24 +5,29 @@
 //! every entry stays: a wrong guess costs time until the first failure, never a verdict.
 
 use std::cmp::Reverse;
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
+use std::iter::once_with;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use flotilla_history::{KnownResults, LastResult};
 use flotilla_messages::{
-    CaseId, Cases, Entry, Priority, SkippedTest, TestCase, TestName, Unrunnable,
+    CaseId, Cases, Entry, Priority, SkippedTest, TestCase, TestName, Unrunnable, history_key,
 };
 use flotilla_suites::Products;
 
 use super::change::{Change, words};
+use crate::request::IdParts;
 
 /// How long the first test waits for the history.
 const HISTORY_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the first test waits for the listing. Tests that are found later are sorted among
 /// themselves, while the others run.
 const LISTING_TIMEOUT: Duration = Duration::from_secs(1);
+/// The number of last failures that are looked up by name. Further ones wait for the listing, since each costs the
+/// reading of its source.
+const MAX_FOUND_BY_NAME: usize = 1000;
 /// How long the texts of tests are read. Of the remaining tests, only the names count.
 const READING_TIMEOUT: Duration = Duration::from_millis(700);
 /// The number of bytes at the start of a test that are searched for words.
@@ -58,7 +63,9 @@ pub struct OrderedCases {
     /// Whether entries are sorted at all. This and their order are decided only once, so that
     /// whoever lists them again gets the same order.
     is_sorted: OnceLock<bool>,
-    /// The entries that were found in time, and whether these are all.
+    /// The entries that failed when they last ran. They are found by their names, and start before the listing.
+    failed: OnceLock<Vec<Entry>>,
+    /// Of the other entries, those that were found in time, and whether these are all.
     first: OnceLock<(Vec<Entry>, bool)>,
     rest: OnceLock<Vec<Entry>>,
 }
@@ -91,6 +98,7 @@ impl OrderedCases {
             cases,
             facts,
             is_sorted: OnceLock::new(),
+            failed: OnceLock::new(),
             first: OnceLock::new(),
             rest: OnceLock::new(),
         }
@@ -114,11 +122,46 @@ impl OrderedCases {
         }
     }
 
+    /// Returns the entries that failed when they last ran, or the first of many, if likely failures come first.
+    fn failed(&self) -> &[Entry] {
+        self.failed.get_or_init(|| {
+            let (Some(known), Some(_)) = (&self.facts.known, &self.facts.change) else {
+                return Vec::new();
+            };
+            let ids = known.failed_ids().iter().take(MAX_FOUND_BY_NAME);
+            let names = ids.map(|id| IdParts::new(id).path).collect();
+            let mut entries = self.cases.entries_named(&names);
+            entries.retain(|entry| self.has_failed(entry.history_key));
+            self.sorted(entries)
+        })
+    }
+
+    /// Lists all entries but those of [`Self::failed`].
+    fn others(&self) -> impl Iterator<Item = Entry> {
+        let failed: HashSet<CaseId> = self.failed().iter().map(|entry| entry.id).collect();
+        let all = self.cases.entries();
+        all.filter(move |entry| !failed.contains(&entry.id))
+    }
+
+    /// Returns [`Self::others`] in the order of their starts.
+    fn sorted_others(&self) -> impl Iterator<Item = &Entry> {
+        let (first, is_all) = self.first.get_or_init(|| self.find_first());
+        let find_rest = || self.sorted(self.others().skip(first.len()).collect());
+        let rest = (!is_all).then(|| once_with(move || self.rest.get_or_init(find_rest)));
+        first.iter().chain(rest.into_iter().flatten().flatten())
+    }
+
+    fn has_failed(&self, history_key: u64) -> bool {
+        let known = self.facts.known.as_ref();
+        let last = known.and_then(|known| known.last(history_key));
+        last.is_some_and(|last| last.has_failed)
+    }
+
     /// Returns the entries that are found in time, and whether these are all.
     fn find_first(&self) -> (Vec<Entry>, bool) {
         let deadline = Instant::now() + self.limit(LISTING_TIMEOUT);
         let mut found = Vec::new();
-        for entry in self.cases.entries() {
+        for entry in self.others() {
             found.push(entry);
             if Instant::now() > deadline {
                 log::info!(
@@ -224,17 +267,17 @@ impl Cases for OrderedCases {
         if !self.is_sorted.get_or_init(is_sorted) {
             return self.cases.entries();
         }
-        let (first, is_all) = self.first.get_or_init(|| self.find_first());
-        if *is_all {
-            return Box::new(first.iter().copied());
-        }
-        let find_rest = || self.sorted(self.cases.entries().skip(first.len()).collect());
-        let rest = std::iter::once_with(move || self.rest.get_or_init(find_rest)).flatten();
-        Box::new(first.iter().chain(rest).copied())
+        let others = once_with(|| self.sorted_others()).flatten();
+        Box::new(self.failed().iter().chain(others).copied())
     }
 
     fn case(&self, id: CaseId) -> Result<TestCase, Box<Unrunnable>> {
-        self.cases.case(id)
+        let mut case = self.cases.case(id)?;
+        // The history takes no warm result, so only a cold one can clear a failure there.
+        if case.warm.is_some() && self.has_failed(history_key(&case.id)) {
+            case.warm = None;
+        }
+        Ok(case)
     }
 
     fn name(&self, id: CaseId) -> TestName {

@@ -27,6 +27,12 @@ impl Cases for SelectedCases {
         Box::new(self.cases.entries().filter(|entry| (self.runs)(entry)))
     }
 
+    fn entries_named(&self, names: &HashSet<&str>) -> Vec<Entry> {
+        let mut found = self.cases.entries_named(names);
+        found.retain(&self.runs);
+        found
+    }
+
     fn case(&self, id: CaseId) -> Result<TestCase, Box<Unrunnable>> {
         self.cases.case(id)
     }

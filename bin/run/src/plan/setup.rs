@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use flotilla_execution::listing::ListProcesses;
+use flotilla_messages::Output;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::{ListCommand, ListOutput, ListRunner, StartError, shell_words};
 use flotilla_os::ReadRoot;
@@ -18,12 +19,12 @@ use super::error::PlanError;
 use crate::helper_commands::reaper_command;
 use crate::history;
 use crate::linux::{SandboxedCommands, home_with_key};
-use crate::request::{BUILTIN, Order, Request, SANITIZER_OPTIONS, Warm};
+use crate::request::{BUILTIN, Order, ReportPaths, Request, SANITIZER_OPTIONS, Warm};
 use crate::tree::builds::{self, Choice};
 use crate::tree::root::TreeRoot;
 use crate::tree::{environment, preparation};
 
-/// The percentage of warm passes that run again in a process of their own, by default.
+/// The percentage of warm results that run again in a process of their own, by default.
 const CHECKED_PERCENT: f64 = 1.0;
 
 /// What is done with the selected tests.
@@ -184,6 +185,7 @@ fn options(request: &Request, root: &ReadRoot) -> Options {
         expects_passes: request.policy.expects_passes,
         slow_simulator_tests: selection.slow_simulator_tests,
         features: selection.features.clone(),
+        one_mode: selection.one_mode,
 
         extra_flags: invocation.extra_flags.clone(),
         random_seed: invocation.random_seed.unwrap_or_else(random_seed).into(),
@@ -193,7 +195,9 @@ fn options(request: &Request, root: &ReadRoot) -> Options {
         isolates: invocation.isolates,
         gc_stress: invocation.gc_stress,
         random_gc_stress: invocation.random_gc_stress,
-        warm: invocation.warm.map(warming),
+        warm: invocation
+            .warm
+            .map(|warm| warming(warm, &request.outputs.files)),
         node: node_options(request),
 
         no_sorting: request.policy.order == Order::Listed,
@@ -208,11 +212,15 @@ fn options(request: &Request, root: &ReadRoot) -> Options {
     }
 }
 
-fn warming(warm: Warm) -> Warming {
-    Warming::new(
-        warm.tests,
-        warm.checked_percent.unwrap_or(CHECKED_PERCENT) / 100.0,
-    )
+fn warming(warm: Warm, files: &ReportPaths) -> Warming {
+    let checked = warm.checked_percent.unwrap_or(CHECKED_PERCENT) / 100.0;
+    let mut warming = Warming::new(warm.tests, checked);
+    if files.write_expectations.is_some() {
+        warming.published_by = Some("--write-expectations");
+    } else if !files.conformance.is_empty() {
+        warming.published_by = Some("--conformance");
+    }
+    warming
 }
 
 /// Returns the options for a checkout of Node.js. Other trees get their defaults.
@@ -299,8 +307,12 @@ struct ListCommands {
     refused: bool,
 }
 
-impl ListRunner for ListCommands {
-    fn run(&self, command: &ListCommand) -> Result<ListOutput, StartError> {
+impl ListCommands {
+    /// Says that a command is about to run, if that is wanted.
+    ///
+    /// # Errors
+    /// No command may run.
+    fn admit(&self, command: &ListCommand) -> Result<(), StartError> {
         let shown = untrusted_text(shell_words::words(&command.argv), LONG);
         if self.refused {
             return Err(format!(
@@ -311,6 +323,22 @@ impl ListRunner for ListCommands {
         if self.announced {
             notice!("runner: running a command to list tests: {shown}");
         }
+        Ok(())
+    }
+}
+
+impl ListRunner for ListCommands {
+    fn run(&self, command: &ListCommand) -> Result<ListOutput, StartError> {
+        self.admit(command)?;
         self.processes.run(command)
+    }
+
+    fn run_warm(
+        &self,
+        command: &ListCommand,
+        files: &[PathBuf],
+    ) -> Result<Vec<Output>, StartError> {
+        self.admit(command)?;
+        self.processes.run_warm(command, files)
     }
 }

@@ -60,7 +60,7 @@ pub struct Invocation {
 pub struct Warm {
     /// The number of tests for one process.
     pub tests: NonZeroU32,
-    /// The percentage of passes that run again in a process of their own; `None` for the default.
+    /// The percentage of warm results that run again in a process of their own; `None` for the default.
     pub checked_percent: Option<f64>,
 }
 

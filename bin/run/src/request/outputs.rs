@@ -80,6 +80,8 @@ pub struct ReportPaths {
     pub conformance: Vec<PathBuf>,
     /// The list of the tests that did not pass.
     pub write_expectations: Option<PathBuf>,
+    /// Whether the user has not named that list, because it is the project's own.
+    pub is_projects_list: bool,
     /// The directory for the files that are put together for tests.
     pub keep_compiled: Option<PathBuf>,
     /// The log with a line for each verdict.

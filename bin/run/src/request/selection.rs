@@ -48,6 +48,8 @@ pub struct Selection {
     pub slow_simulator_tests: bool,
     /// Features of test262 that tests must or must not have.
     pub features: Vec<String>,
+    /// Whether a test of test262 that has two modes runs only in the sloppy one.
+    pub one_mode: bool,
     /// Texts, separated by commas, that the paths of Node's tests must not contain.
     pub skip_tests: Option<String>,
     /// Whether the run may pass although suites of a group are not built. By default it may if TESTS are for any suite.
@@ -112,6 +114,9 @@ impl Selection {
         if self.rerun_failed.is_some() {
             words.insert("--rerun-failed".into());
         }
+        if self.one_mode {
+            words.insert("--one-mode".into());
+        }
         if self.run_skipped {
             words.insert("--run-skipped".into());
         }
@@ -155,12 +160,14 @@ impl Selection {
             run_skipped,
             slow_simulator_tests,
             features,
+            one_mode,
             skip_tests,
             allows_missing,
             recalled: _,
         } = self;
         let mut list = OptionList::default();
         list.appending("features", features);
+        list.switch("one-mode", *one_mode);
         list.single("skip-tests", skip_tests.as_ref());
         list.single("variants", variants.as_ref());
         // The defaults are listed too, since an option may have brought them back.

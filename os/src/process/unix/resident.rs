@@ -13,8 +13,8 @@ use std::path::Path;
 use std::process::Child;
 use std::time::{Duration, Instant, SystemTime};
 
-use flotilla_messages::case::warm_answer;
-use flotilla_messages::untrusted::{LONG, untrusted_text};
+use flotilla_messages::untrusted::{LONG, SHORT, untrusted_text};
+use flotilla_messages::warm::{WarmError, parse_answer};
 use flotilla_messages::{Captured, Exit, Output, Warmth};
 use rustix::process::{Pid, Signal, kill_process_group};
 
@@ -84,6 +84,17 @@ impl Resident {
         Pid::from_child(&self.child)
     }
 
+    /// Sends the line that asks a warm engine for a test. Returns the engine's process id.
+    fn ask(&self, number: u32, file: &Path) -> io::Result<Pid> {
+        let path = file.to_str().filter(|path| !path.contains('\n'));
+        let path = path.ok_or(ErrorKind::InvalidFilename)?;
+        match (&self.socket).write_all(format!("{number} {path}\n").as_bytes()) {
+            // The engine has ended already, which the wait for its answer shows.
+            Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(self.pid()),
+            written => written.map(|()| self.pid()),
+        }
+    }
+
     pub(super) fn sources(&self) -> io::Result<[OutputSource; 2]> {
         let [out, err] = &self.pipes;
         Ok([out.try_clone()?, err.try_clone()?].map(OutputSource::Pipe))
@@ -98,15 +109,17 @@ impl Drop for Resident {
 }
 
 impl Worker {
-    /// Has an engine run a file. Returns `None` if it ends, exceeds a limit, or is stopped; it must not be used again
-    /// then.
+    /// Has an engine run a file.
+    ///
+    /// # Errors
+    /// [`WarmError`]
     pub fn run_warm(
         &mut self,
         engine: &mut Resident,
         file: &Path,
         limits: Limits,
         switch: &StopSwitch,
-    ) -> Option<Output> {
+    ) -> Result<Output, WarmError> {
         engine.tests += 1;
         let output = self.answer(engine, file, limits, switch);
         switch.clock.forget();
@@ -161,68 +174,64 @@ impl Worker {
         file: &Path,
         limits: Limits,
         switch: &StopSwitch,
-    ) -> Option<Output> {
-        let clock = &switch.clock;
-        let started = SystemTime::now();
-        let [out, err] = engine.sources().ok()?;
-        let number = engine.tests.wrapping_add(engine.offset);
-        let line = format!(
-            "{} {}\n",
-            number,
-            file.to_str().filter(|path| !path.contains('\n'))?
-        );
-        let ask = || match (&engine.socket).write_all(line.as_bytes()) {
-            // The engine has ended already, which the loop below reports.
-            Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(engine.pid()),
-            written => written.map(|()| engine.pid()),
-        };
-        let (_, begun) = clock.start(ask).ok()?;
+    ) -> Result<Output, WarmError> {
+        let [out, err] = engine.sources()?;
         let mut long_out = |_: &[u8]| {};
         let mut long_err = |_: &[u8]| {};
         let mut streams = [
             Stream::new(out, limits.cap, &mut long_out),
             Stream::new(err, limits.cap, &mut long_err),
         ];
+        let end = engine.socket.as_fd();
+        // What comes between two tests could be taken for the next one's proof that it has ended well.
+        if engine.tests > 1 {
+            drain(end, switch, &mut streams, &mut self.buffer);
+            let late = whole(&streams[0])?;
+            if !late.is_empty() {
+                let printed = untrusted_text(late.trim_ascii(), SHORT);
+                return Err(WarmError::LateOutput(printed));
+            }
+        }
+
+        let clock = &switch.clock;
+        let started = SystemTime::now();
+        let number = engine.tests.wrapping_add(engine.offset);
+        let (_, begun) = clock.start(|| engine.ask(number, file))?;
         let age = || clock.now().saturating_duration_since(begun);
-        while warm_answer(streams[0].whole()?, number).is_none() {
-            let rest = limits.timeout.checked_sub(age())?;
-            let ready = wait(Some(engine.socket.as_fd()), switch, &streams, Some(rest)).ok()?;
+        while parse_answer(whole(&streams[0])?, number)?.is_none() {
+            let rest = limits.timeout.checked_sub(age());
+            let rest = rest.ok_or(WarmError::TimedOut)?;
+            let ready = wait(Some(end), switch, &streams, Some(rest)).map_err(io::Error::from)?;
             if ready.switch && switch.stage() > StopStage::Run {
-                return None;
+                return Err(WarmError::Stopped);
             }
             if ready.ended {
-                drain(
-                    engine.socket.as_fd(),
-                    switch,
-                    &mut streams,
-                    &mut self.buffer,
-                );
+                drain(end, switch, &mut streams, &mut self.buffer);
                 let printed: Vec<_> = streams.iter().filter_map(Stream::whole).collect();
                 let printed = untrusted_text(printed.concat().trim_ascii(), LONG);
-                log::info!(
-                    "a warm engine ended during its test number {}: {printed}",
-                    engine.tests
-                );
-                return None;
+                return Err(WarmError::Ended(printed));
             }
             read_ready(&mut streams, ready.streams, &mut self.buffer);
+            whole(&streams[1])?;
         }
         let duration = age();
-        drain(
-            engine.socket.as_fd(),
-            switch,
-            &mut streams,
-            &mut self.buffer,
-        );
-        let (stdout, code) = warm_answer(streams[0].whole()?, number)?;
-        Some(Output {
+        // Standard error is another pipe, so its last bytes may not have been read yet.
+        drain(end, switch, &mut streams, &mut self.buffer);
+        let answer = parse_answer(whole(&streams[0])?, number)?;
+        let (stdout, code) = answer.ok_or(WarmError::Flooded)?;
+        Ok(Output {
             exit: Exit::Code(code),
             stdout: Captured::whole(stdout),
-            stderr: Captured::whole(streams[1].whole()?),
+            stderr: Captured::whole(whole(&streams[1])?),
             duration,
             started: Some(started),
             warmth: Some(Warmth::Warm),
             ..Output::default()
         })
     }
+}
+
+/// Returns all that a warm engine has printed on a stream for its test.
+fn whole<'s>(stream: &'s Stream<'_>) -> Result<&'s [u8], WarmError> {
+    stream.whole().ok_or(WarmError::Flooded)
 }

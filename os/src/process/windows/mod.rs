@@ -78,7 +78,7 @@ mod absent {
             _: &Path,
             _: Limits,
             _: &StopSwitch,
-        ) -> Option<Output> {
+        ) -> Result<Output, flotilla_messages::warm::WarmError> {
             match *engine {}
         }
 

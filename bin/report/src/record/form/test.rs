@@ -354,8 +354,8 @@ forms! {
         cached: bool,
         /// Whether it is from a warm engine.
         warm: bool,
-        /// Whether the test passed in a warm engine, but not in this process.
-        passed_warm: bool,
+        /// Whether the test ended as expected in a warm engine, but not in this process.
+        refutes_warm: bool,
         /// The source around the line that the reason of an unexpected failure names.
         source: Option<SourceForm>,
         /// Where it crashed or hung (`--stacks`).
@@ -519,7 +519,7 @@ impl From<Output> for ProcessForm {
             stacks,
             baseline,
             // The end of the run has it.
-            warm_crash: _,
+            warm_doubt: _,
         } = diagnosis.map(|boxed| *boxed).unwrap_or_default();
         let (exit_code, signal) = match exit {
             Exit::Code(code) => (Some(code.cast_unsigned()), None),
@@ -539,7 +539,7 @@ impl From<Output> for ProcessForm {
             left_behind: each(left_behind),
             cached,
             warm: warmth == Some(Warmth::Warm),
-            passed_warm: warmth == Some(Warmth::Refuted),
+            refutes_warm: warmth == Some(Warmth::Refuted),
             source: source.map(Into::into),
             stacks: stacks.map(Into::into),
             baseline: baseline.map(|it| it.word().into()),
@@ -553,7 +553,7 @@ impl From<ProcessForm> for Output {
             source: form.source.map(Into::into),
             stacks: form.stacks.map(Into::into),
             baseline: form.baseline.and_then(|word| Comparison::from_word(&word)),
-            warm_crash: None,
+            warm_doubt: None,
         };
         Self {
             exit: form
@@ -571,7 +571,7 @@ impl From<ProcessForm> for Output {
             },
             left_behind: each(form.left_behind),
             cached: form.cached,
-            warmth: match (form.warm, form.passed_warm) {
+            warmth: match (form.warm, form.refutes_warm) {
                 (true, _) => Some(Warmth::Warm),
                 (_, true) => Some(Warmth::Refuted),
                 _ => None,

@@ -1,0 +1,124 @@
+//! Checks the warm engine of a host: tests must end there as they do alone, whatever ran before them.
+
+use std::path::PathBuf;
+
+use flotilla_judge::{RegexCache, shows_cause};
+use flotilla_messages::{Arg, Judge, Outcome, Output};
+
+use super::ShellProbe;
+use crate::kit::error::HostError;
+use crate::test262::checks::{self, HostCheck};
+use crate::test262::host::Host;
+
+/// The file of the program that serves the tests, in the stand-in for a checkout.
+const PROGRAM: &str = "test/warm.js";
+
+/// A check that can run warm.
+struct WarmCheck {
+    title: &'static str,
+    /// The arguments that start the engine.
+    args: Vec<Arg>,
+    /// The file for the engine.
+    file: PathBuf,
+    judge: Judge,
+    /// The outcome in a process of its own.
+    cold: Outcome,
+}
+
+impl ShellProbe {
+    /// Returns the checks of the warm engine, each with the reason if it fails.
+    pub(super) fn check_warm(
+        &self,
+        host: &Host,
+    ) -> Result<Vec<(HostCheck, Option<String>)>, HostError> {
+        let mut results = Vec::new();
+        for (check, tests) in checks::WARM {
+            let mut prepared = Vec::new();
+            for (number, test) in tests.iter().enumerate() {
+                prepared.extend(self.prepare_warm(host, test, number)?);
+            }
+            let problem = self.warm_problem(&prepared);
+            let has_failed = problem.is_some();
+            results.push((check, problem));
+            // Each check needs what the earlier ones are about.
+            if has_failed {
+                break;
+            }
+        }
+        Ok(results)
+    }
+
+    /// Runs a check cold, and writes its file for the warm engine. Returns `None` if it cannot run in both ways.
+    fn prepare_warm(
+        &self,
+        host: &Host,
+        check: &HostCheck,
+        number: usize,
+    ) -> Result<Option<WarmCheck>, HostError> {
+        let (root, source) = self.write_check(host, check, &format!("warm-{number}"))?;
+        let Some((args, recipe)) = source.warm_half(host, source.matter.has_flag("onlyStrict"))
+        else {
+            return Ok(None);
+        };
+        let Some((judge, output)) = self.attempt(host, check)? else {
+            return Ok(None);
+        };
+        let files = recipe
+            .assemble(&root, |path| root.read(path))
+            .map_err(|error| self.error(error.source))?;
+        let file = PathBuf::from(format!("test/warm-{number}.compiled.js"));
+        let program = files.harness.unwrap_or_default();
+        for (path, bytes) in [(&file, &files.file), (&PROGRAM.into(), &program)] {
+            let written = self.files.replace(path, bytes);
+            written.map_err(|error| self.error(error))?;
+        }
+        Ok(Some(WarmCheck {
+            title: check.title,
+            args,
+            file: root.join(file),
+            cold: outcome(&judge, &output),
+            judge,
+        }))
+    }
+
+    /// Runs checks in one warm engine. Returns the first thing that goes wrong.
+    fn warm_problem(&self, checks: &[WarmCheck]) -> Option<String> {
+        let program = Arg::Path(PROGRAM.into());
+        let mut args = checks.first()?.args.clone();
+        for arg in args.iter_mut().filter(|arg| **arg == Arg::Harness) {
+            arg.clone_from(&program);
+        }
+        let files: Vec<PathBuf> = checks.iter().map(|check| check.file.clone()).collect();
+        let runner = self.listings.runner.as_ref()?;
+        let outputs = match runner.run_warm(&self.command_with(&args), &files) {
+            Ok(outputs) => outputs,
+            Err(error) => return Some(format!("the warm engine {error}")),
+        };
+        let regexes = RegexCache::default();
+        for (check, output) in checks.iter().zip(&outputs) {
+            let WarmCheck { title, cold, .. } = check;
+            let warm = outcome(&check.judge, output);
+            // An engine that does not report errors fails negative tests. That only costs them a run of their own.
+            let is_negative = matches!(
+                check.judge,
+                Judge::Test262 {
+                    negative: Some(_),
+                    ..
+                }
+            );
+            let is_unreported = is_negative
+                && !output.exit.success()
+                && !shows_cause(&check.judge, output, &regexes);
+            if warm != *cold && !is_unreported {
+                return Some(format!("'{title}' is {warm} warm, but {cold} cold"));
+            }
+        }
+        let end = outputs.last()?;
+        let is_crash = outcome(&checks.first()?.judge, end) == Outcome::Crash;
+        is_crash.then(|| format!("the warm engine crashes at its end, with {}", end.exit))
+    }
+}
+
+fn outcome(judge: &Judge, output: &Output) -> Outcome {
+    flotilla_judge::judge(judge, output, None).outcome
+}

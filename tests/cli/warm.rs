@@ -1,0 +1,411 @@
+//! Warm engines, through the real binary.
+
+#![cfg(target_os = "linux")]
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use support::test262::checkout;
+use support::{Fixture, Ran, json, says, until};
+
+use crate::residents::{ONE_BY_ONE, after, distinct, with};
+
+const ON_SHELL_HOST: [&str; 4] = ["--shell", "./engine", "--host", "host.toml"];
+
+/// An engine whose tests are shell scripts. `$WARM` is set in a warm one. Its files have the path of the test, and then
+/// the mark, which it needs only to answer the trials.
+fn shell_host(tree: &Fixture) -> [&'static str; 4] {
+    tree.program(
+        "engine",
+        r#"#!/bin/sh
+[ "$1" = --warm ] && exec /bin/sh "$2"
+grep -q throw "$1" && exit 1
+test=$(head -n 1 "$1")
+/bin/sh -c "$(tail -n 1 "$test")" && echo Test262:End
+"#,
+    );
+    if tree.path("host.toml").exists() {
+        return ON_SHELL_HOST;
+    }
+    tree.file(
+        "host.toml",
+        r#"can-block = true
+error = '(?P<type>Oops)'
+script = { args = ["%{compiled}"], file = "%{quoted-path}\n%{mark}" }
+[warm]
+args = ["--warm", "%{compiled-harness}"]
+harness = '''while read -r number file; do
+  WARM=$$ sh -c "$(tail -n 1 "$(head -n 1 "$file")")" && echo Test262:End
+  echo Flotilla:Done:$number:$?
+done'''
+file = "%{quoted-path}\n%{mark}"
+"#,
+    );
+    ON_SHELL_HOST
+}
+
+/// Replaces a text in the host of [`shell_host`].
+fn edit_host(tree: &Fixture, old: &str, new: &str) {
+    shell_host(tree);
+    let host = fs::read_to_string(tree.path("host.toml")).unwrap();
+    assert!(host.contains(old), "{old}");
+    tree.file("host.toml", host.replace(old, new));
+}
+
+fn run_warm(tree: &Fixture, args: &[&str]) -> Ran {
+    let mut command = tree.command(&[&ONE_BY_ONE[..], &shell_host(tree), args, &["own"]].concat());
+    Ran(command.current_dir(tree.root()).output().unwrap())
+}
+
+#[test]
+fn a_surprise_of_a_warm_engine_runs_again_cold() {
+    let tree = with(&[
+        "echo engine=$WARM",
+        "[ -z $WARM ]",
+        "exit 1",
+        "[ -z $WARM ] || kill -KILL $WARM",
+        "[ -z $WARM ] || sleep 1000",
+        "[ -z $WARM ] || yes",
+        "true # $262.agent",
+        "echo engine=$WARM",
+        "echo engine=$WARM",
+    ]);
+    let ran = run_warm(
+        &tree,
+        &[
+            "--warm=100",
+            "--warm-check=0",
+            "--timeout=2",
+            "--json-test-results=results",
+        ],
+    );
+    let warm = "pass; warm";
+    let cold = "pass";
+    assert_eq!(
+        after(&ran, " default: "),
+        [warm, cold, "FAIL", cold, cold, cold, cold, warm, warm],
+        "{}",
+        ran.all()
+    );
+    assert_eq!(distinct(after(&ran, "engine=")), 2);
+    assert!(
+        ran.stdout().contains("9 tests: 8 passed, 1 failed; 3 warm"),
+        "{}",
+        ran.all()
+    );
+    assert_eq!(
+        json(&tree.path("results"))["warm"]["default"]["test262/own"]
+            .as_array()
+            .unwrap()
+            .len(),
+        3
+    );
+    until("all processes have ended", || tree.processes().is_empty());
+}
+
+#[test]
+fn the_output_of_a_warm_engine_that_does_not_start_is_not_lost() {
+    let tree = with(&["true"]);
+    let words = [&ONE_BY_ONE[..], &shell_host(&tree), &["--warm=10", "own"]].concat();
+    edit_host(
+        &tree,
+        "while read",
+        "echo no realms here >&2; exit 1; while read",
+    );
+    let ran = Ran(tree
+        .command(&words)
+        .current_dir(tree.root())
+        .env("FLOTILLA_LOG", "info")
+        .output()
+        .unwrap());
+    assert_eq!(after(&ran, " default: "), ["pass"], "{}", ran.all());
+    for text in ["no realms here", "--warm has saved nothing"] {
+        assert!(ran.stderr().contains(text), "{}", ran.all());
+    }
+}
+
+#[test]
+fn tests_in_a_row_that_kill_their_engines_do_not_end_warm_running() {
+    let mut tests = ["[ -z $WARM ] || kill -KILL $WARM"; 9];
+    tests[0] = "true";
+    tests[8] = "true";
+    let ran = run_warm(&with(&tests), &["--warm=100", "--warm-check=0"]);
+    assert!(
+        ran.stdout().contains("9 tests: 9 passed; 2 warm"),
+        "{}",
+        ran.all()
+    );
+}
+
+#[test]
+fn a_warm_pass_does_not_erase_a_known_failure() {
+    let tree = with(&["[ -n \"$WARM\" ]"]);
+    let run = |args: &[&str]| {
+        let mut command = tree.command(&[&shell_host(&tree)[..], args, &["own"]].concat());
+        Ran(command.current_dir(tree.root()).output().unwrap())
+    };
+    assert_eq!(run(&[]).code(), Some(1));
+    // The test has failed last time, so it runs cold, unless the history has no say in the order.
+    assert_eq!(run(&["--warm=10", "--warm-check=0"]).code(), Some(1));
+    assert_eq!(
+        run(&["--warm=10", "--warm-check=0", "--order=listed"]).code(),
+        Some(0)
+    );
+    for option in [
+        "--rerun-failed",
+        "--conformance=table.md",
+        "--write-expectations=list.txt",
+    ] {
+        let ran = run(&[option, "--warm=10", "--warm-check=0"]);
+        assert!(ran.stdout().contains("1 failed"), "{}", ran.all());
+        assert!(
+            ran.stderr().contains("--warm has no effect with"),
+            "{}",
+            ran.all()
+        );
+    }
+}
+
+#[test]
+fn an_engine_is_replaced_after_its_number_of_tests() {
+    let ran = run_warm(
+        &with(&["echo engine=$WARM"; 5]),
+        &["--warm=2", "--warm-check=0"],
+    );
+    assert_eq!(distinct(after(&ran, "engine=")), 3, "{}", ran.all());
+}
+
+#[test]
+fn one_difference_ends_warm_running() {
+    let tree = with(&["true", "[ -n \"$WARM\" ]", "[ -z $WARM ] || touch ran-warm"]);
+    let ran = run_warm(&tree, &["--warm=100", "--warm-check=100"]);
+    assert_eq!(
+        after(&ran, " default: "),
+        ["pass", "FAIL", "pass"],
+        "{}",
+        ran.all()
+    );
+    assert!(
+        ran.stdout()
+            .contains("Warm running was ended: test262/own/t1 (default) ended as expected there"),
+        "{}",
+        ran.all()
+    );
+    assert!(!tree.path("ran-warm").exists());
+}
+
+#[test]
+fn the_built_in_shell_needs_no_warming() {
+    let tree = checkout();
+    support::says(
+        &tree.run(&["--warm", "language/import"]),
+        0,
+        &["--warm has no effect"],
+    );
+}
+
+#[test]
+fn a_known_failure_counts_if_the_warm_engine_names_its_error() {
+    let tree = with(&[
+        "echo Oops; exit 1",
+        "exit 1",
+        "echo Oops; exit 139",
+        "echo Oops; [ -z $WARM ]",
+    ]);
+    tree.file("known.txt", "test262/own/ FAIL\n");
+    let known = ["--warm=10", "--expectations=known.txt"];
+    let ran = run_warm(&tree, &[&known[..], &["--warm-check=0"]].concat());
+    let is_warm = after(&ran, " default: ").into_iter();
+    let is_warm: Vec<bool> = is_warm.map(|line| line.ends_with("; warm")).collect();
+    assert_eq!(is_warm, [true, false, false, true], "{}", ran.all());
+    says(&ran, 1, &["CRASH"]);
+
+    let ran = run_warm(&tree, &[&known[..], &["--warm-check=100"]].concat());
+    says(
+        &ran,
+        1,
+        &[
+            "Warm running was ended: test262/own/t3",
+            "1 passed unexpectedly",
+        ],
+    );
+}
+
+#[test]
+fn verdicts_are_published_warm_only_with_a_new_runtime_for_each_test() {
+    let tree = with(&["true", "true", "exit 1"]);
+    edit_host(
+        &tree,
+        "[warm]",
+        "[warm]\nnew-runtime = true\ncold = ['own/t1']",
+    );
+    for option in ["--conformance=table.md", "--write-expectations=list.txt"] {
+        let ran = run_warm(&tree, &[option, "--warm=10", "--warm-check=0"]);
+        says(&ran, 1, &["2 passed, 1 failed; 1 warm"]);
+    }
+}
+
+#[test]
+fn an_engine_that_breaks_the_protocol_gives_no_verdict_to_another_test() {
+    const ANSWER: &str = "echo Flotilla:Done:$number:$?";
+    for answer in [
+        "echo Flotilla:Done:1$number:0",
+        "echo Flotilla:Done:$number:$?; echo Test262:End; echo Flotilla:Done:$number:0",
+    ] {
+        let tree = with(&["true", "exit 1", "true"]);
+        edit_host(&tree, ANSWER, answer);
+        let ran = run_warm(&tree, &["--warm=10", "--warm-check=0"]);
+        says(
+            &ran,
+            5,
+            &[
+                "2 passed, 1 failed",
+                "at test262/own/t",
+                "a warm engine printed",
+            ],
+        );
+    }
+}
+
+#[test]
+fn an_engine_that_answers_before_a_test_has_ended_gets_no_further_test() {
+    let tree = with(&["true", "exit 1"]);
+    let late = "  [ -z \"$last\" ] || echo Test262:End; last=1\n  : ";
+    edit_host(&tree, "  WARM=$$ ", late);
+    edit_host(&tree, " && echo Test262:End\n  echo Flo", "\n  echo Flo");
+    let ran = run_warm(&tree, &["--warm=10", "--warm-check=0"]);
+    assert_eq!(after(&ran, " default: "), ["pass", "FAIL"], "{}", ran.all());
+}
+
+#[test]
+fn an_engine_that_ends_between_tests_costs_no_verdict_unless_it_crashes() {
+    let tree = with(&["true"; 4]);
+    edit_host(&tree, "done'''", "exit 0; done'''");
+    says(&run_warm(&tree, &["--warm=10"]), 0, &["4 passed"]);
+    edit_host(&tree, "exit 0;", "kill -SEGV $$;");
+    says(
+        &run_warm(&tree, &["--warm=10"]),
+        5,
+        &["crashed at its end", "SIGSEGV"],
+    );
+}
+
+/// Returns the verdicts of the small checkout on a shell, and whether each is warm.
+fn verdicts(tree: &Fixture, shell: &Path, args: &[&str]) -> (Vec<String>, Vec<bool>) {
+    let ran = tree.run(
+        &[
+            &ONE_BY_ONE[..4],
+            &["--shell", shell.to_str().unwrap()],
+            args,
+        ]
+        .concat(),
+    );
+    let stdout = ran.stdout();
+    let lines = stdout.lines().filter(|line| line.starts_with("test262/"));
+    lines
+        .map(|line| (line.replace("; warm", ""), line.ends_with("; warm")))
+        .unzip()
+}
+
+/// Checks the warm engine of a shipped host. The tests with the names `warm` must run warm.
+fn check_real_engine(shell: &Path, warm_tests: &[&str]) {
+    let tree = checkout();
+    let checked = tree.subcommand(&["host", "check", shell.to_str().unwrap()]);
+    says(&checked, 0, &["yes  --warm: no state passes"]);
+
+    verdicts(&tree, shell, &["--write-expectations=known.txt"]);
+    let known = "--expectations=known.txt";
+    let (cold, _) = verdicts(&tree, shell, &[known]);
+    let (warm, is_warm) = verdicts(&tree, shell, &[known, "--warm=10", "--warm-check=0"]);
+    assert_eq!(cold, warm);
+    for name in warm_tests {
+        let start = format!("test262/{name} ");
+        let index = warm.iter().position(|line| line.starts_with(&start));
+        assert!(is_warm[index.unwrap()], "{name}");
+    }
+}
+
+/// A pass, known failures, and asynchronous and negative tests. Modules come last.
+const WARM_TESTS: [&str; 6] = [
+    "built-ins/Array/pass",
+    "built-ins/Array/fail",
+    "built-ins/Array/async",
+    "built-ins/Array/async-fails",
+    "language/parse",
+    "language/module/imports",
+];
+
+#[test]
+#[ignore = "needs node"]
+fn node_has_the_same_verdicts_warm() {
+    check_real_engine(&which::which("node").unwrap(), &WARM_TESTS);
+}
+
+#[test]
+#[ignore = "needs rhino"]
+fn rhino_has_the_same_verdicts_warm() {
+    check_real_engine(&which::which("rhino").unwrap(), &WARM_TESTS[..5]);
+}
+
+/// Returns the sources of quickjs-ng, from the crate of the built-in shell.
+fn quickjs_sources() -> PathBuf {
+    let registries = Path::new(env!("CARGO_HOME")).join("registry/src");
+    let entries = |dir: &Path| {
+        fs::read_dir(dir)
+            .unwrap()
+            .map(|entry| entry.unwrap().path())
+    };
+    let crates = entries(&registries).flat_map(|registry| entries(&registry));
+    let sources = crates.map(|dir| dir.join("quickjs"));
+    sources
+        .filter(|dir| dir.join("run-test262.c").is_file())
+        .max()
+        .unwrap()
+}
+
+#[test]
+#[ignore = "needs cc"]
+fn the_programs_of_quickjs_run_all_tests_and_init_prefers_them() {
+    let project = Fixture::empty();
+    let sources = quickjs_sources();
+    let cc = |words: &[&str], files: &[PathBuf]| {
+        let mut command = Command::new("cc");
+        command.args(["-w", "-D_GNU_SOURCE", "-I"]).arg(&sources);
+        command.args(files).args(words).current_dir(project.root());
+        assert!(command.status().unwrap().success());
+    };
+    let library = ["quickjs", "quickjs-libc", "dtoa", "libregexp", "libunicode"];
+    cc(
+        &["-c"],
+        &library.map(|name| sources.join(format!("{name}.c"))),
+    );
+    let link = |source: PathBuf, program: &str| {
+        let mut files = vec![source];
+        files.extend(library.map(|name| format!("{name}.o").into()));
+        cc(&["-lm", "-lpthread", "-o", program], &files);
+        project.path(program)
+    };
+
+    let own_runner = link(sources.join("run-test262.c"), "run-test262");
+    project.program("qjs", "#!/bin/sh\nexit 1\n");
+    support::copy(&checkout().root(), &project.path("test262"));
+    says(
+        &project.subcommand(&["init"]),
+        0,
+        &["shell = \"./run-test262\""],
+    );
+
+    let conf = Path::new(env!("CARGO_MANIFEST_DIR")).join("conf/hosts");
+    let warm = link(conf.join("quickjs-warm.c"), "quickjs-warm");
+    check_real_engine(&warm, &WARM_TESTS);
+    let tree = checkout();
+    for shell in [own_runner, warm] {
+        let (lines, _) = verdicts(&tree, &shell, &[]);
+        for (name, passes) in support::test262::verdicts() {
+            let start = format!("test262/{name} ");
+            let line = lines.iter().find(|line| line.starts_with(&start)).unwrap();
+            assert_eq!(line.ends_with(": pass"), passes, "{line}");
+        }
+    }
+}
