@@ -150,6 +150,8 @@ static int run_file(const char *file, bool can_block)
     JSRuntime *rt = JS_NewRuntime();
     JS_SetRuntimeOpaque(rt, &agents);
     JS_SetCanBlock(rt, can_block);
+    // A SharedArrayBuffer can only grow with the allocator of this library.
+    js_std_init_handlers(rt);
     JSContext *ctx = JS_NewContext(rt);
     JSValue host = add_helpers1(ctx);
     JS_SetPropertyStr(ctx, host, "gc", JS_NewCFunction(ctx, js_gc, "gc", 0));
@@ -172,6 +174,7 @@ static int run_file(const char *file, bool can_block)
     JS_FreeCString(ctx, path);
     js_agent_free(ctx);
     JS_FreeContext(ctx);
+    js_std_free_handlers(rt);
     JS_FreeRuntime(rt);
     return exit_code;
 }
