@@ -3,7 +3,6 @@
 //! A [`TestCase`] names no absolute path, so that it means the same on every machine: an [`Arg`] becomes a word of the
 //! command only where the test runs. [`TestContent`] is the part of a case that decides its outcome.
 
-use crate::warm::WarmRun;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -17,8 +16,10 @@ use crate::judge::Judge;
 use crate::name::TestName;
 use crate::outcome::Outcome;
 use crate::recipe::{Part, Recipe, harness_path};
+use crate::service::Service;
 use crate::system::System;
 use crate::untrusted::with_bytes_shown;
+use crate::warm::WarmRun;
 
 /// A test's number within one run: stable while the run lasts, meaningless outside it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -161,6 +162,9 @@ pub struct TestCase {
     /// The command that must have succeeded on the machine before the test runs there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub setup: Option<Box<SetupCommand>>,
+    /// The server that must run on the machine while the test does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub service: Option<Box<Service>>,
     /// The variant's flags, for reports.
     pub variant_flags: Vec<String>,
     /// The seed passed as `--random-seed`, if the suite passes one.
@@ -196,6 +200,7 @@ impl TestCase {
             warm: None,
             process: None,
             setup: None,
+            service: None,
             relative_paths: false,
             variant_flags: Vec::new(),
             random_seed: None,
@@ -260,6 +265,18 @@ impl TestCase {
         let mut paths = self.args.iter().rev().filter_map(path_of);
         let own = paths.find(|path| stem(path).ends_with(stem(&self.name.name)))?;
         Some(own)
+    }
+
+    /// The commands that run before the test: its setup command, and that of its service.
+    pub fn preparing_commands(&self) -> impl Iterator<Item = &SetupCommand> {
+        let of_service = self.service.as_ref().map(|service| &service.command);
+        self.setup.as_deref().into_iter().chain(of_service)
+    }
+
+    /// As [`Self::preparing_commands`], for changing them.
+    pub fn preparing_commands_mut(&mut self) -> impl Iterator<Item = &mut SetupCommand> {
+        let of_service = self.service.as_mut().map(|service| &mut service.command);
+        self.setup.as_deref_mut().into_iter().chain(of_service)
     }
 
     /// The file that the test reads as its input, if there is one.
@@ -584,20 +601,17 @@ impl TestContent {
     }
 }
 
-/// All files below the root that a case names: those of its content, its program, and those of its setup command.
+/// All files below the root that a case names: those of its content, its program, and those of the commands before it.
 pub fn named_files(case: &TestCase) -> impl Iterator<Item = &String> {
-    let setup = case.setup.as_deref();
-    let programs = setup
-        .map(|setup| &setup.program)
-        .into_iter()
-        .chain([&case.program]);
+    let programs = case.preparing_commands().map(|command| &command.program);
+    let programs = programs.chain([&case.program]);
     let shells = programs.filter_map(|program| match program {
         Program::Shell(shell) => Some(shell),
         Program::Builtin => None,
     });
     own_files(case).chain(
         shells
-            .chain(setup.into_iter().flat_map(|setup| &setup.args))
+            .chain(case.preparing_commands().flat_map(|command| &command.args))
             .filter_map(path_of),
     )
 }

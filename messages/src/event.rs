@@ -14,6 +14,7 @@ use crate::outcome::{Outcome, Output, Verdict, Warmth};
 use crate::place::Place;
 use crate::reason::Reason;
 use crate::run::{Asked, RunEnd, RunHeader, RunStats, RunStatus, RunningTest, StopReason};
+use crate::subtests::Subtests;
 
 /// An event of a run, with its time and the counts so far. The aggregator alone computes times, counts and the
 /// conclusion; reporters only show them.
@@ -203,6 +204,11 @@ impl TestReport {
     /// The [explanation](Self::why), with its place apart.
     pub fn reason(&self) -> Option<Reason> {
         self.why.as_deref().map(Reason::parse)
+    }
+
+    /// The results below the test, if its suite has any.
+    pub fn subtests(&self) -> Option<&Subtests> {
+        self.output.as_ref()?.subtests.as_deref()
     }
 
     /// How the test does on the baseline, if it ran there.

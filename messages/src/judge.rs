@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::outcome::Outcome;
+use crate::subtests::SubtestRule;
 
 /// How a test's output is judged (V8 9.2 to 13.8 `outproc/*.py`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,6 +90,14 @@ pub enum Judge {
         /// Whether the test passes only if it prints [`END_MARK`].
         marks_end: bool,
     },
+    /// The Web Platform Tests: each subtest, and the harness, must end as these rules say, or else pass.
+    Subtests {
+        /// The rules. Of those that match, the last name counts, or else the last pattern.
+        rules: Vec<SubtestRule>,
+        /// The outcomes that are expected of the process. If it crashes or times out as expected, a surprise among the
+        /// subtests that ended before makes the outcome FAIL.
+        process: Vec<Outcome>,
+    },
     /// Node's tests.
     Node(NodeJudge),
     /// Predictable builds: three runs must print the same hash of their allocations. The executor repeats the test as
@@ -105,7 +114,7 @@ impl Judge {
         match self {
             Self::Checks(checks) => checks.crashes,
             Self::Test262 { uncaught, .. } if uncaught.aborts => CrashRule::AbortFails,
-            Self::Test262 { .. } => CrashRule::Strict,
+            Self::Test262 { .. } | Self::Subtests { .. } => CrashRule::Strict,
             _ => CrashRule::V8,
         }
     }

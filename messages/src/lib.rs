@@ -48,9 +48,11 @@ pub mod progress;
 mod reason;
 pub mod recipe;
 pub mod run;
+pub mod service;
 pub mod shell_words;
 mod ssh_host;
 pub mod statement;
+pub mod subtests;
 mod system;
 pub mod ticket;
 pub mod untrusted;
@@ -93,7 +95,9 @@ pub use run::{
     PeerShare, Rounds, RunEnd, RunHeader, RunOutcome, RunStats, RunStatus, RunningTest, StopReason,
     Summary,
 };
+pub use service::Service;
 pub use ssh_host::SshHost;
+pub use subtests::{Subtest, SubtestRule, SubtestStatus, Subtests};
 pub use system::System;
 pub use untrusted::{untrusted_lines, untrusted_text, with_bytes_shown};
 pub use warm::WarmRun;

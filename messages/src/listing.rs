@@ -228,6 +228,7 @@ impl From<ListOutput> for Output {
             started: None,
             cached: false,
             warmth: None,
+            subtests: None,
             diagnosis: None,
         }
     }

@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime};
 use serde::{Deserialize, Serialize};
 
 use crate::diagnosis::{Comparison, Diagnosis, Stacks};
+use crate::subtests::Subtests;
 
 /// SIGABRT's number: V8 counts an abort as an ordinary failure, not as a crash.
 const SIGABRT: i32 = 6;
@@ -309,6 +310,9 @@ pub struct Output {
     /// Set if the output is from a warm engine, or contradicts one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warmth: Option<Warmth>,
+    /// The results below the test, if its suite has any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subtests: Option<Box<Subtests>>,
     /// What was found out afterwards, if the process failed unexpectedly.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub diagnosis: Option<Box<Diagnosis>>,

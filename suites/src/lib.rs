@@ -22,7 +22,7 @@
 //! ```
 //!
 //! There are four kinds of suites, side by side: those of V8 (`v8`), a checkout of test262
-//! (`test262`), those of Node.js (`node`), and suites that describe themselves in a `suite.toml`
+//! (`test262`), one of the Web Platform Tests (`wpt`), those of Node.js (`node`), and suites that describe themselves in a `suite.toml`
 //! ([`custom`]). `kind` is the interface that they implement, and `plan` turns any of them into
 //! test cases. Below the kinds, `files` finds tests on disk, [`expectations`] reads status files,
 //! [`syntax`] has the parsers, and `kit` has the options and errors.
@@ -39,6 +39,7 @@ mod plan;
 pub mod syntax;
 mod test262;
 mod v8;
+mod wpt;
 
 pub use custom::is_google_test;
 pub use files::select::Unmatched;
@@ -77,3 +78,4 @@ pub use test262::{
 };
 pub use v8::adapted_sanitizer_options;
 pub use v8::host_arch;
+pub use wpt::{SUITE as WPT, is_root as is_wpt};

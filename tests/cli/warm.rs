@@ -198,7 +198,7 @@ fn one_difference_ends_warm_running() {
 #[test]
 fn the_built_in_shell_needs_no_warming() {
     let tree = checkout();
-    support::says(
+    says(
         &tree.run(&["--warm", "language/import"]),
         0,
         &["--warm has no effect"],

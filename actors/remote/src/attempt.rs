@@ -82,6 +82,10 @@ impl Attempts {
     ) -> Result<RemoteEnding, RemoteError> {
         let expected =
             expected_output(&case, &self.planner.root, false).map_err(|error| error.to_string());
+        if case.service.is_some() {
+            let reason = "it needs a service, which an action cannot have".into();
+            return Ok(RemoteEnding::Unable { reason });
+        }
         let spec = match self.planner.test(&case) {
             Ok(spec) => spec,
             Err(error) => {
@@ -153,7 +157,7 @@ impl Attempts {
     ) -> Result<JudgedRun, RemoteError> {
         let mut judging = Judging::new(&case.judge, expected);
         let mut may_be_cached = true;
-        let (output, judgement) = loop {
+        let (mut output, judgement) = loop {
             let output = self.last_step(case, spec, may_be_cached, watch).await?;
             may_be_cached = false;
             let judgement = judging.judge(&output, &RegexCache::default());
@@ -168,8 +172,10 @@ impl Attempts {
                 break (output, judgement);
             }
         };
+        output.subtests = judging.subtests;
         // What the judge has missed may be in the part of the output that the wrapper had to cut.
-        if judgement.outcome == Outcome::Fail && output.stdout.cut() + output.stderr.cut() > 0 {
+        let may_have_missed = judgement.outcome == Outcome::Fail || output.subtests.is_some();
+        if may_have_missed && output.stdout.cut() + output.stderr.cut() > 0 {
             let limit = STREAM_LIMIT >> 20;
             return Err(RemoteError::Failed(format!(
                 "the test printed more than {limit} MiB, which cannot be judged there"

@@ -10,6 +10,7 @@ use flotilla_messages::{
     Cases, Comparison, Event, EventKind, FlakyTest, PeerShare, Reporter, RunEnd, StopReason,
     Summary, TestName, TestReport, Warmth,
 };
+use flotilla_messages::{SubtestStatus, Subtests};
 
 use crate::console::{Console, Style};
 use crate::context::{BlockCount, Context};
@@ -53,6 +54,7 @@ pub struct Ending {
     compared: BTreeMap<Comparison, u64>,
     /// The word that selected the tests, if it is only a part of their names.
     name_part: Option<String>,
+    subtests: SubtestCounts,
 }
 
 /// How to run only the failed tests again.
@@ -111,6 +113,7 @@ impl Ending {
             refuted: None,
             compared: BTreeMap::new(),
             name_part: None,
+            subtests: SubtestCounts::default(),
         }
     }
 
@@ -154,6 +157,7 @@ impl Ending {
         );
         lines.extend(notes(&end.summary));
         lines.extend(self.again(end));
+        lines.extend(self.subtests.line());
         for line in &lines {
             self.console.line(line);
         }
@@ -276,6 +280,7 @@ impl Reporter for Ending {
     fn event(&mut self, event: &Event) {
         if let EventKind::Finished(report) = &event.kind {
             self.skips.note(report);
+            self.subtests.note(report);
             if let Some(comparison) = report.comparison() {
                 *self.compared.entry(comparison).or_default() += 1;
             }
@@ -307,6 +312,55 @@ impl Reporter for Ending {
             (EventKind::RunFinished(end), _) => self.end(end),
             _ => {}
         }
+    }
+}
+
+/// The numbers of a run's subtests. A file passes if its subtests are as expected, so only these show known failures.
+#[derive(Default)]
+struct SubtestCounts {
+    passed: u64,
+    failed: u64,
+    passed_unexpectedly: u64,
+    known_failures: u64,
+}
+
+impl SubtestCounts {
+    fn note(&mut self, report: &TestReport) {
+        for result in report.subtests().into_iter().flat_map(Subtests::named) {
+            let count = match (result.status == SubtestStatus::Pass, result.as_expected) {
+                (true, true) => &mut self.passed,
+                (false, false) => &mut self.failed,
+                (true, false) => &mut self.passed_unexpectedly,
+                (false, true) => &mut self.known_failures,
+            };
+            *count += 1;
+        }
+    }
+
+    /// Formats `879 subtests: 819 passed, 60 known failures`; `None` if there are none.
+    fn line(&self) -> Option<String> {
+        let counts = [
+            (self.passed, "passed"),
+            (self.failed, "failed"),
+            (self.passed_unexpectedly, "passed unexpectedly"),
+            (self.known_failures, known_failures(self.known_failures)),
+        ];
+        let all: u64 = counts.iter().map(|(count, _)| count).sum();
+        (all > 0).then(|| {
+            format!(
+                "{}: {}",
+                counted(all, "subtest"),
+                nonzero(&counts).join(", ")
+            )
+        })
+    }
+}
+
+fn known_failures(count: u64) -> &'static str {
+    if count == 1 {
+        "known failure"
+    } else {
+        "known failures"
     }
 }
 
@@ -364,14 +418,7 @@ pub fn summary_line(summary: &Summary) -> String {
         (counts.failed(), &format!("failed{failed}")),
         (counts.passed_unexpectedly, "passed unexpectedly"),
         (counts.flaky, "flaky"),
-        (
-            known,
-            if known == 1 {
-                "known failure"
-            } else {
-                "known failures"
-            },
-        ),
+        (known, known_failures(known)),
         (summary.skipped, "skipped"),
     ]);
     parts.extend(summary.not_run_text());

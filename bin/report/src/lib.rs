@@ -65,6 +65,7 @@ pub use files::json::{Json, JsonCounts, TestNames};
 pub use files::junit::Junit;
 pub use files::regenerate::Regenerate;
 pub use files::v8_logs::{Completion, Flakiness, Schedule, SystemMemory};
+pub use files::wptreport::WptReport;
 pub use files::{ReportError, ReportFile, ReportFiles, is_protected};
 pub use github::{Github, GithubStep};
 pub use header::{Header, name_part, overview, random_order};

@@ -108,6 +108,10 @@ options! {
         [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         pub flakiness_results: Option<PathBuf>,
 
+        /// Write the results of the Web Platform Tests to this file, as JSON in the format of wpt.fyi.
+        [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
+        pub wptreport: Option<PathBuf>,
+
         /// Write the start and end time of every attempt to this file [default: test_schedule.log beside the file of
         /// --json-report, if the tree's own runner writes one].
         [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]

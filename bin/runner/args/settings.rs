@@ -45,6 +45,12 @@ options! {
         #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
         pub test262: Option<PathBuf>,
 
+        /// Checkout of the Web Platform Tests, or a part of one, to run as the suite wpt. A project's runner.toml may only
+        /// name a checkout inside the project.
+        [path] #[arg(long, value_name = "DIR", help_heading = heading::TREE)]
+        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
+        pub wpt: Option<PathBuf>,
+
         /// GoogleTest binary whose tests are a suite, named after the file. Can be repeated.
         [program, append] #[arg(long, value_name = "PATH", help_heading = heading::TREE)]
         #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Vec<PathBuf>"))]

@@ -11,7 +11,7 @@ use flotilla_run::request::{BUILTIN, Environment};
 use flotilla_run::tree::engines::is_loose_program;
 use flotilla_suites::expectations::{KNOWN_FAILURES, QUICKJS_ERRORS};
 use flotilla_suites::{
-    Host, SETTINGS_FILE, TreeFeatures, is_google_test, is_test262, test262_fetch_command,
+    Host, SETTINGS_FILE, TreeFeatures, is_google_test, is_test262, is_wpt, test262_fetch_command,
     test262_submodule,
 };
 use toml::Value;
@@ -51,7 +51,7 @@ options! {
         name = "runner init",
         bin_name = "runner init",
         max_term_width = 80,
-        after_help = "It looks for a checkout of test262, your engine, lists of skipped and failing tests, and GoogleTest binaries, \
+        after_help = "It looks for checkouts of test262 and WPT, your engine, lists of skipped and failing tests, and GoogleTest binaries, \
                       so build the project first. No file is overwritten. Programs that are named like a shell are tried on \
                       small scripts, until one runs them; with --shell, only that one."
     )]
@@ -109,12 +109,12 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     };
     // If each run probed anew, an engine that breaks its modules would have their tests skipped, and stay green.
     if let Some(host) = host
-        && project.wants_test262()
+        && project.needs_host()
     {
         save_host(&host)?;
         project.has_host = true;
     }
-    if !project.wants_test262() && project.gtest.is_empty() && !project.has_suites {
+    if !project.needs_host() && project.gtest.is_empty() && !project.has_suites {
         return Err(CommandError::NothingFound);
     }
     let settings = project.settings();
@@ -171,6 +171,8 @@ fn save_host(text: &str) -> Result<(), CommandError> {
 struct Project {
     /// A checkout of test262, or the submodule for one.
     test262: Option<PathBuf>,
+    /// A checkout of the Web Platform Tests, or a part of one.
+    wpt: Option<PathBuf>,
     /// The programs that may be the engine, the likeliest first.
     shells: Vec<PathBuf>,
     gtest: Vec<PathBuf>,
@@ -207,6 +209,9 @@ impl Project {
                 walk.skip_current_dir();
                 paths.extend(jsc_expectations(entry.path()));
                 paths.extend([entry.path().join("config.yaml"), entry.into_path()]);
+            } else if is_wpt(entry.path()) {
+                walk.skip_current_dir();
+                paths.push(entry.into_path());
             }
         }
         paths.sort_by_cached_key(|path| (path.iter().count(), path.clone()));
@@ -241,7 +246,7 @@ impl Project {
     ) -> Result<Option<String>, CommandError> {
         self.shells = vec![shell.strip_prefix(root).unwrap_or(&shell).to_owned()];
         let is_there = shell.is_file() || which::which(&shell).is_ok();
-        if !self.wants_test262() || !is_there {
+        if !self.needs_host() || !is_there {
             return Ok(None);
         }
         host_file(shell.display().to_string(), environment).map(Some)
@@ -270,8 +275,13 @@ impl Project {
         let relative = path.strip_prefix(root).unwrap_or(path).to_owned();
         if path.is_dir() {
             // A project's file cannot name a link.
+            let checkout = if is_wpt(path) {
+                &mut self.wpt
+            } else {
+                &mut self.test262
+            };
             if !path.is_symlink() {
-                self.test262.get_or_insert(relative);
+                checkout.get_or_insert(relative);
             }
         } else if SKIP_LISTS.iter().any(|list| path.ends_with(list)) {
             self.skip_lists.push(relative);
@@ -309,7 +319,15 @@ impl Project {
     fn wants_test262(&self) -> bool {
         self.test262.is_some()
             || !self.skip_lists.is_empty()
-            || !self.shells.is_empty() && self.gtest.is_empty() && !self.has_suites
+            || !self.shells.is_empty()
+                && self.gtest.is_empty()
+                && !self.has_suites
+                && self.wpt.is_none()
+    }
+
+    /// Whether the project has tests that reach its engine through a host.
+    fn needs_host(&self) -> bool {
+        self.wants_test262() || self.wpt.is_some()
     }
 
     /// Returns the directory in which test262 is, or is to be.
@@ -335,6 +353,12 @@ impl Project {
                 format!("test262 = {}", quoted(self.checkout())),
             );
         }
+        if let Some(checkout) = &self.wpt {
+            add(
+                "The checkout of the Web Platform Tests.",
+                format!("wpt = {}", quoted(checkout)),
+            );
+        }
         let engine = "The engine to test: a path, or a name in PATH.";
         match self.shells.first() {
             // A name alone would be looked for in PATH whenever the engine is not built.
@@ -343,7 +367,7 @@ impl Project {
                 format!("shell = {}", quoted(&Path::new(".").join(shell))),
             ),
             Some(shell) => add(engine, format!("shell = {}", quoted(shell))),
-            None if self.wants_test262() => add(engine, "# shell = \"build/myjs\"".into()),
+            None if self.needs_host() => add(engine, "# shell = \"build/myjs\"".into()),
             None => {}
         }
         if self.has_host {
@@ -386,7 +410,7 @@ impl Project {
         }
         let edit = format!("set `shell` in {SETTINGS_FILE}");
         match &self.shells[..] {
-            [] if self.wants_test262() => steps.push((
+            [] if self.needs_host() => steps.push((
                 edit,
                 "no engine was found, so the built-in QuickJS would be tested".into(),
             )),
@@ -403,7 +427,7 @@ impl Project {
             .shells
             .first()
             .is_some_and(|shell| shell == Path::new(BUILTIN));
-        if self.wants_test262() && !self.has_host && !is_builtin {
+        if self.needs_host() && !self.has_host && !is_builtin {
             steps.push((
                 "set `host` to the file of 'runner host init'".into(),
                 "once the engine is built; or a feature that it loses is only skipped".into(),

@@ -225,6 +225,7 @@ impl<'a> Judged<'a> {
                     ..plain(kind)
                 }
             }
+            Judge::Subtests { .. } => plain("subtests"),
             Judge::Allocations { .. } => plain("allocations"),
         }
     }

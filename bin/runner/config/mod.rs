@@ -183,9 +183,12 @@ fn merged(mut layers: Vec<Table>, root: &Path, is_confined: bool) -> Result<Sett
     let Sections {
         runner: mut settings,
     } = lay(SECTIONS, layers)?;
-    settings.test262 = settings
-        .test262
-        .map(|dir| root.join(expanded(&dir).unwrap_or(dir)));
+    for dir in [&mut settings.test262, &mut settings.wpt]
+        .into_iter()
+        .flatten()
+    {
+        *dir = root.join(expanded(dir).as_ref().unwrap_or(dir));
+    }
     settings.temp_dir = settings.temp_dir.map(|dir| root.join(dir));
     if let Some(name) = settings.shell.as_deref().filter(|name| *name != BUILTIN)
         && let Some(path) = in_path(name, root, is_confined)
@@ -275,7 +278,7 @@ fn file_layers(
     };
     // The user's checkout of test262 must not join every tree.
     let names_suites = |file: &ConfigFile| {
-        ["gtest", "test-root"]
+        ["gtest", "test-root", "wpt"]
             .iter()
             .any(|key| file.settings.contains_key(*key))
     };
@@ -284,13 +287,22 @@ fn file_layers(
         .filter(|user| user.settings.contains_key("test262"))
     {
         let Settings {
-            gtest, test_root, ..
+            gtest,
+            test_root,
+            wpt,
+            ..
         } = &sources.options;
         let has_suites = TreeFeatures::at(sources.root).guide.is_some()
             || tree.as_ref().is_some_and(names_suites);
-        if has_suites || !gtest.is_empty() || test_root.is_some() {
+        if has_suites || !gtest.is_empty() || test_root.is_some() || wpt.is_some() {
             user.settings.remove("test262");
         }
+    }
+    // The user's checkout of WPT would take the place of a tree's own suites.
+    if let Some(user) = &mut user
+        && TreeFeatures::at(sources.root).guide.is_some()
+    {
+        user.settings.remove("wpt");
     }
     // The tests of an earlier run in the sandbox may have written the file, with any mode.
     let untrusted = is_untrusted || sandbox.unwrap_or_else(|| asks(&tree));
@@ -411,9 +423,12 @@ fn from_here(mut settings: Settings, is_confined: bool) -> Result<Settings, Conf
     settings.expectations = settings.expectations.into_iter().map(absolute).collect();
     settings.skip_list = settings.skip_list.into_iter().map(absolute).collect();
     settings.gtest = settings.gtest.into_iter().map(absolute).collect();
-    settings.test262 = settings
-        .test262
-        .map(|dir| absolute(expanded(&dir).unwrap_or(dir)));
+    for dir in [&mut settings.test262, &mut settings.wpt]
+        .into_iter()
+        .flatten()
+    {
+        *dir = absolute(expanded(dir).unwrap_or_else(|| dir.clone()));
+    }
     settings.shell_dir = settings.shell_dir.map(absolute);
     settings.temp_dir = settings.temp_dir.map(absolute);
     settings.host = settings

@@ -94,6 +94,7 @@ impl Given<'_> {
             },
             test_root: settings.test_root.clone(),
             test262: settings.test262.clone(),
+            wpt: settings.wpt.clone(),
             gtest: settings.gtest.clone(),
             shell: settings.shell.clone(),
             shell_name: args
@@ -495,6 +496,7 @@ impl Given<'_> {
                 keep_compiled: control.keep_compiled.clone(),
                 ci_test_completion: control.ci_test_completion.clone(),
                 flakiness_results: control.flakiness_results.clone(),
+                wptreport: control.wptreport.clone(),
                 log_test_schedule: control.log_test_schedule.clone(),
                 log_system_memory: control.log_system_memory.clone(),
             },

@@ -74,9 +74,10 @@ pub fn locate(args: &Args) -> Result<Located, ResolveError> {
 
     let settings = &args.settings;
     let names_binaries = !gtest.is_empty() || !settings.gtest.is_empty();
-    if root.is_none()
-        && (names_binaries || settings.test_root.is_some() || settings.test262.is_some())
-    {
+    let names_directory = [&settings.test_root, &settings.test262, &settings.wpt]
+        .iter()
+        .any(|dir| dir.is_some());
+    if root.is_none() && (names_binaries || names_directory) {
         root = Some(here()?);
     }
     let is_named = args.tree.root.is_some() || root.is_none();

@@ -44,7 +44,7 @@ pub fn of_settings(config: &RunnerConfig, given: &Given<'_>) -> Vec<String> {
 /// Whether a setting of the tree, as `key = value`, is one that any project has. It gives the tree no power that its tests
 /// lack, and the first line of a run names the engine.
 fn is_routine(setting: &str) -> bool {
-    const ROUTINE: [&str; 9] = [
+    const ROUTINE: [&str; 10] = [
         "shell",
         "shell-dir",
         "host",
@@ -52,6 +52,7 @@ fn is_routine(setting: &str) -> bool {
         "gtest",
         "test-root",
         "test262",
+        "wpt",
         "expectations",
         "no-network",
     ];

@@ -5,7 +5,8 @@ use std::sync::LazyLock;
 use crate::golden::Golden;
 use flotilla_messages::port::work::JudgedRun;
 use flotilla_messages::{
-    Captured, Exit, Failure, Judge, Output, Reason, Stream, Symptoms, TestCase, TestReport,
+    Captured, Exit, Failure, Judge, Outcome, Output, Reason, Stream, Subtests, Symptoms, TestCase,
+    TestReport,
 };
 use regex::Regex;
 use regex::bytes::Captures;
@@ -14,6 +15,7 @@ use crate::crash::is_violent;
 use crate::error_report::{self, ErrorReport, Kind, as_plain_text, group};
 use crate::masks::{Masks, compared_values, native_places};
 use crate::reason::{hunks, without_scratch_paths};
+use crate::subtests::surprises;
 use crate::text::constant_regex;
 
 /// The number of lines at the end of a stream that stand for a failure without a message.
@@ -88,6 +90,11 @@ fn symptoms(
     difference: Option<&str>,
     masks: &Masks,
 ) -> Symptoms {
+    if let Some(subtests) = &output.subtests
+        && subtests.process == Outcome::Pass
+    {
+        return of_subtests(subtests, masks);
+    }
     let mut reader = Reader {
         case,
         exit: output.exit,
@@ -122,6 +129,24 @@ fn symptoms(
         reader.read_frames(stacks.text.as_bytes());
     }
     reader.finish()
+}
+
+/// Returns the symptoms of a file that has failed by its subtests: which are not as expected, and how.
+fn of_subtests(subtests: &Subtests, masks: &Masks) -> Symptoms {
+    let mut messages = surprises(subtests, false);
+    // Asynchronous subtests may end in any order.
+    messages.sort_unstable();
+    let reasons = subtests
+        .unexpected()
+        .map(|result| masks.apply(&result.message));
+    let mut hints: Vec<String> = reasons.collect();
+    hints.sort_unstable();
+    Symptoms {
+        messages,
+        hints,
+        is_explained: true,
+        ..Symptoms::default()
+    }
 }
 
 /// Gathers the symptoms of one failure.

@@ -38,6 +38,7 @@ mod python_regex;
 mod reason;
 mod regexes;
 mod search;
+mod subtests;
 mod template;
 mod test262;
 mod text;

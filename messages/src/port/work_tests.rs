@@ -41,6 +41,7 @@ fn messages() -> Vec<WorkMessage> {
         serial: false,
         marked_flaky: None,
         warm: None,
+        service: None,
         process: None,
         setup: None,
         relative_paths: false,

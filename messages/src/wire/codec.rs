@@ -240,6 +240,7 @@ mod tests {
             serial: false,
             marked_flaky: None,
             warm: None,
+            service: None,
             process: None,
             relative_paths: false,
             variant_flags: vec!["--stress-opt".into()],

@@ -338,6 +338,7 @@ impl PreparedTest for CustomPrepared {
             reason_patterns: judge.reasons.clone(),
             slow,
             setup: suite.setup.clone().map(Box::new),
+            service: suite.service.clone().map(Box::new),
             random_seed,
             ..case
         })

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
+use flotilla_messages::Service;
 use flotilla_messages::{
     Compare, CompareBy, CrashRule, ExitRule, Patterns, Replacement, SkipRule, Stream, Streams,
 };
@@ -47,7 +48,9 @@ pub struct Config {
     pub timeout_factor: f64,
     /// The command that prepares a machine for the tests.
     pub setup: Option<Template>,
-    /// The time limit of each setup command of the suite.
+    /// The command of the server that the tests need, with the number of its ports.
+    pub service: Option<(Template, usize)>,
+    /// The time limit of each setup command of the suite, and for the start of its service.
     pub setup_timeout: Duration,
     /// True if the tests run in all selected variants, false if only in `default`.
     pub variants: bool,
@@ -140,6 +143,7 @@ const FILES_HOLES: Allowed = &[
     Hole::Suite,
     Hole::Dir,
     Hole::Build,
+    Hole::Port,
 ];
 const GTEST_HOLES: Allowed = &[
     Hole::Program,
@@ -151,6 +155,7 @@ const GTEST_HOLES: Allowed = &[
     Hole::Suite,
     Hole::Dir,
     Hole::Build,
+    Hole::Port,
 ];
 const LIST_HOLES: Allowed = &[
     Hole::Shell,
@@ -161,9 +166,18 @@ const LIST_HOLES: Allowed = &[
     Hole::Suite,
     Hole::Dir,
     Hole::Build,
+    Hole::Port,
 ];
 /// Placeholders that have the same value for all tests of a suite.
 pub const SUITE_HOLES: Allowed = &[Hole::Shell, Hole::Root, Hole::Suite, Hole::Dir, Hole::Build];
+const SERVICE_HOLES: Allowed = &[
+    Hole::Shell,
+    Hole::Root,
+    Hole::Suite,
+    Hole::Dir,
+    Hole::Build,
+    Hole::Port,
+];
 const PROGRAM_HOLES: Allowed = &[Hole::Root, Hole::Suite, Hole::Dir, Hole::Build];
 const EXPECTED_OF_FILES: Allowed = &[Hole::File, Hole::Name, Hole::Root, Hole::Suite, Hole::Dir];
 const EXPECTED_HOLES: Allowed = &[Hole::Name, Hole::Root, Hole::Suite, Hole::Dir];
@@ -198,6 +212,7 @@ impl Config {
             .chain(of_overrides)
             .chain(&raw.list)
             .chain(&raw.setup)
+            .chain(&raw.service)
             .chain(of_tests);
         let operators = commands.flat_map(|command| operators(text, command));
         let warnings = operators.map(|problem| {
@@ -224,8 +239,26 @@ impl Config {
     }
 }
 
+/// Returns the command of the suite's service and the number of its ports, if it has one.
+fn service(text: &str, raw: &SuiteToml) -> Result<Option<(Template, usize)>, Problem> {
+    let ports = raw.service_ports.as_ref();
+    let Some(command) = &raw.service else {
+        let at = ports.map(|ports| ports.span().start);
+        return at.map_or(Ok(None), |at| {
+            Err(Problem::new(at, "there is no `service`"))
+        });
+    };
+    if let Some(ports) = ports.filter(|ports| !(1..=Service::MAX_PORTS).contains(ports.get_ref())) {
+        let message = format!("expected 1 to {} ports", Service::MAX_PORTS);
+        return Err(Problem::new(ports.span().start, message));
+    }
+    let ports = ports.map_or(1, |ports| *ports.get_ref());
+    Ok(Some((parse_command(text, command, SERVICE_HOLES)?, ports)))
+}
+
 fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
     misplaced(&raw)?;
+    let service = service(text, &raw)?;
     contradictions(&raw)?;
     let missing = |key: &str, kind: &str| {
         Problem::new(
@@ -349,6 +382,7 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
             .as_ref()
             .map(|setup| parse_command(text, setup, SUITE_HOLES))
             .transpose()?,
+        service,
         setup_timeout: raw
             .setup_timeout
             .as_ref()

@@ -53,7 +53,7 @@ pub struct SuiteToml {
     /// Flags for `{flags}`.
     #[serde(default)]
     pub flags: Vec<String>,
-    /// Environment variables for tests, the listing command and setup commands.
+    /// Environment variables for tests, the listing command, setup commands and the service.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "BTreeMap<String, String>"))]
     pub env: BTreeMap<Spanned<String>, String>,
@@ -72,7 +72,15 @@ pub struct SuiteToml {
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     pub setup: Option<OneOrMany>,
-    /// Time limit of each setup command, in seconds [default: 300].
+    /// A server that runs on each machine while the tests do. It must listen on 127.0.0.1 at `{port}`.
+    #[serde(default)]
+    #[cfg_attr(test, schemars(with = "OneOrMany"))]
+    pub service: Option<OneOrMany>,
+    /// Number of ports that the service listens on [default: 1].
+    #[serde(default)]
+    #[cfg_attr(test, schemars(with = "usize"))]
+    pub service_ports: Option<Spanned<usize>>,
+    /// Time limit of each setup command and for the start of the service, in seconds [default: 300].
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "f64"))]
     pub setup_timeout: Option<Spanned<f64>>,

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_messages::case::normalize;
-use flotilla_messages::{Arg, Program, SetupCommand, with_bytes_shown};
+use flotilla_messages::{Arg, Program, Service, SetupCommand, with_bytes_shown};
 use flotilla_os::{PathExt, ReadRoot};
 
 use super::binary::BinarySuite;
@@ -328,6 +328,7 @@ impl CustomOpening<'_> {
             .clone()
             .map(|setup| self.setup(setup, &config, &places));
         let setup = setup.transpose().map_err(no_value)?;
+        let service = self.service(&config, &places).map_err(no_value)?;
         let of_tests = |text: &str, command: &OneOrMany| {
             let at = command.texts.first().map_or(0, |word| word.span().start);
             let template = parse_command(text, command, SUITE_HOLES)?;
@@ -351,6 +352,7 @@ impl CustomOpening<'_> {
         let setups = setup
             .iter()
             .chain(own.filter_map(|entry| entry.settings.setup.as_ref()))
+            .chain(service.as_ref().map(|service| &service.command))
             .cloned()
             .collect();
         let listing = find::TestListing {
@@ -401,6 +403,7 @@ impl CustomOpening<'_> {
             override_commands,
             engine,
             setup,
+            service,
             setups,
             listed,
             has_directory: self.has_directory,
@@ -456,6 +459,30 @@ impl CustomOpening<'_> {
             unset_env: config.unset_env.clone(),
             timeout: config.setup_timeout,
         })
+    }
+
+    /// Returns the suite's service with its placeholders filled, if it has one.
+    ///
+    /// # Errors
+    /// A placeholder without a value.
+    fn service(&self, config: &Config, places: &SuitePlaces) -> Result<Option<Service>, Hole> {
+        let Some((template, ports)) = config.service.clone() else {
+            return Ok(None);
+        };
+        let (first, _) = template.clone().split_first();
+        let mut command = self.setup(template, config, places)?;
+        // A server needs the libraries of its machine, so it is not sent as an engine is.
+        if let Some(name) = first
+            .text()
+            .filter(|name| !name.contains(std::path::is_separator))
+        {
+            command.program = Program::Shell(Arg::Text(name.into()));
+        }
+        Ok(Some(Service {
+            command,
+            ports,
+            file: None,
+        }))
     }
 
     /// Reads `NAME.status`, if it exists. It uses the language of newer trees, even in an old tree.

@@ -4,13 +4,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::syntax::python::Problem;
-use flotilla_messages::{Arg, Program, SetupCommand};
+use flotilla_messages::{Arg, Program, Service, SetupCommand};
 use flotilla_os::PathExt;
 
 use super::case::{CustomPrepared, absent_inputs, input};
 use super::config::{Config, Override};
 use super::find::CustomTest;
-use super::template::{SuitePlaces, Template, Values};
+use super::template::{Hole, SuitePlaces, Template, Values};
 use crate::files::select::NameFilter;
 use crate::kind::{
     Bound, EMPTY, Engine, FileError, Needs, PreparedTest, Source, SuiteKind, TestError, TestKey,
@@ -42,7 +42,9 @@ pub struct CustomSuite {
     pub probe: Option<&'static str>,
     /// The command that prepares a machine for the tests, unless a test has its own.
     pub setup: Option<SetupCommand>,
-    /// All setup commands of the suite.
+    /// The server that the tests need.
+    pub service: Option<Service>,
+    /// All setup commands of the suite, and the command of its service.
     pub setups: Vec<SetupCommand>,
     /// The variants that the tests run in.
     pub variants: VariantChoice,
@@ -111,6 +113,9 @@ impl CustomSuite {
         }
         if config.stdin.is_some() && !self.listed.iter().any(|test| input(self, test).is_some()) {
             return Err(Problem::new(place_of("stdin"), "no test has this file"));
+        }
+        if self.service.is_none() && self.commands().any(|command| command.args.has(Hole::Port)) {
+            return Err(Problem::new(place_of("{port}"), "there is no `service`"));
         }
         if !config.fresh_dir {
             return Ok(());

@@ -6,6 +6,7 @@ use std::path::Path;
 use flotilla_messages::Arg;
 use flotilla_messages::case::normalize;
 use flotilla_messages::nearest::{hint, nearest};
+use flotilla_messages::service::port_placeholder;
 use flotilla_os::ReadRoot;
 
 use crate::syntax::python::Problem;
@@ -35,9 +36,11 @@ pub enum Hole {
     Dir,
     /// The directory of the build's programs.
     Build,
+    /// The first port of the suite's service.
+    Port,
 }
 
-const HOLES: [(&str, Hole); 11] = [
+const HOLES: [(&str, Hole); 12] = [
     ("shell", Hole::Shell),
     ("program", Hole::Program),
     ("file", Hole::File),
@@ -49,6 +52,7 @@ const HOLES: [(&str, Hole); 11] = [
     ("suite", Hole::Suite),
     ("dir", Hole::Dir),
     ("build", Hole::Build),
+    ("port", Hole::Port),
 ];
 
 impl Hole {
@@ -67,7 +71,7 @@ impl Hole {
 
     /// True if the placeholder stands for a path.
     fn is_path(self) -> bool {
-        !(self.is_list() || matches!(self, Self::Name | Self::Seed))
+        !(self.is_list() || matches!(self, Self::Name | Self::Seed | Self::Port))
     }
 
     /// True if the value differs between tests.
@@ -333,6 +337,7 @@ impl Values for SuitePlaces {
             Hole::Suite => Some(self.suite.clone()),
             Hole::Dir => Some(self.dir.clone()),
             Hole::Build => self.build.clone(),
+            Hole::Port => Some(Arg::Text(port_placeholder(0))),
             // Only a test has values for these. An empty value suffices to check the other placeholders.
             Hole::File | Hole::Name | Hole::Seed | Hole::Flags | Hole::Files => {
                 Some(Arg::Text(String::new()))

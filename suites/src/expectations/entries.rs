@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 
+use flotilla_messages::SubtestRule;
 use flotilla_messages::nearest::{hint, nearest};
 
 use super::file::StatusFile;
@@ -69,6 +70,8 @@ pub struct Entry {
     pub test: Option<String>,
     /// The beginnings of names within the suite to which it does not apply.
     pub except: Vec<String>,
+    /// What it expects of subtests. Such an entry says nothing about its tests as wholes.
+    pub subtests: Option<SubtestRule>,
 }
 
 impl Entry {
@@ -88,6 +91,7 @@ impl Entry {
             half: None,
             test: None,
             except: Vec::new(),
+            subtests: None,
         }
     }
 
@@ -496,6 +500,8 @@ pub struct Layer {
     index: Index,
     /// True if any entry has settings.
     has_settings: bool,
+    /// True if any entry is about subtests.
+    has_subtests: bool,
 }
 
 impl Layer {
@@ -506,6 +512,7 @@ impl Layer {
             index: file.index(suite),
             file: std::sync::Arc::clone(file),
             has_settings,
+            has_subtests: file.entries.iter().any(|entry| entry.subtests.is_some()),
         }
     }
 
@@ -536,6 +543,11 @@ impl Layer {
     /// True if any entry has settings for its tests.
     pub fn has_settings(&self) -> bool {
         self.has_settings
+    }
+
+    /// True if any entry is about subtests.
+    pub fn has_subtests(&self) -> bool {
+        self.has_subtests
     }
 
     /// Returns the entries that match a test in any variant and mode, as indices into the file's entries. One can occur

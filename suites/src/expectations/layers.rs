@@ -6,6 +6,8 @@
 
 use std::path::Path;
 
+use flotilla_messages::SubtestRule;
+
 use super::entries::{Entry, Layer, Subject};
 use super::file::StatusFile;
 use super::outcomes::Outcomes;
@@ -166,6 +168,17 @@ impl Expectations {
             }
         }
         flags
+    }
+
+    /// Returns what the layers expect of the subtests of a test, the lowest first.
+    pub fn subtest_rules(&self, test: Subject<'_>) -> Vec<SubtestRule> {
+        let mut rules = Vec::new();
+        for layer in self.layers.iter().filter(|layer| layer.has_subtests()) {
+            let mut entries: Vec<&Entry> = layer.matching(test, None).collect();
+            entries.sort_by_key(|entry| entry.line);
+            rules.extend(entries.iter().filter_map(|entry| entry.subtests.clone()));
+        }
+        rules
     }
 
     /// Returns the settings of a test in one variant, or without a variant (`None`). Later entries override earlier ones.

@@ -26,6 +26,7 @@ pub mod outcomes;
 pub mod plain;
 mod reader;
 pub mod skips;
+pub mod subtests;
 pub mod table;
 
 pub use condition::{Variable, Variables};

@@ -3,19 +3,22 @@
 //! A line consists of a test's name or a pattern, followed by the expected outcomes. Without outcomes, the test is
 //! expected to fail. A name in double quotes is that of one test, whatever it contains ([`written`]). After a name, a
 //! variant and a mode may stand in brackets, as reports print them: `v/a (stress) FAIL`. Lines that
-//! QuickJS's `run-test262` writes (`test262/test/x.js:12: strict mode: Error`) are also understood.
+//! QuickJS's `run-test262` writes (`test262/test/x.js:12: strict mode: Error`) are also understood. Lines with `::`
+//! are about [`subtests`].
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
+use flotilla_messages::SubtestStatus;
 use flotilla_messages::name::{quote, unquote};
 use flotilla_messages::nearest::{hint, nearest};
 use flotilla_messages::untrusted::is_harmful;
 
 use super::entries::{Entry, EntryFile, Half, Layer, Naming, Subject, TEST262_DIRS};
 use super::outcomes::Outcomes;
+use super::subtests::{self, SubtestLine};
 use crate::syntax::python::{Diagnostic, Problem};
 
 /// What begins the name of a feature of test262, in place of a test: `feature:Temporal SKIP`.
@@ -195,6 +198,12 @@ fn entry(line: &str, number: usize) -> Result<Option<Entry>, Problem> {
 
 /// Adds what a line says after the name, which ends at the byte offset `after`.
 fn with_rest(mut entry: Entry, line: &str, after: usize) -> Result<Entry, Problem> {
+    if let Some(SubtestLine { mut rule, .. }) = subtests::read(line, after)? {
+        // Of many files, only some may have such a subtest, and one that may pass is not missed.
+        rule.must_match = !entry.is_pattern() && !rule.statuses.contains(&SubtestStatus::Pass);
+        entry.subtests = Some(rule);
+        return Ok(entry);
+    }
     let mut start = after;
     if let Some((variation, end)) = variation(line, after)? {
         let (variant, mode) = variation.split_once(',').unwrap_or((variation, ""));

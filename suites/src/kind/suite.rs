@@ -6,7 +6,9 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use flotilla_messages::{Arg, Expectation, Judge, Labels, Program, TestCase, TestName, Trial};
+use flotilla_messages::{
+    Arg, Expectation, Judge, Labels, Program, SubtestRule, TestCase, TestName, Trial,
+};
 
 use super::{OwnTest, RunFacts};
 use crate::expectations::Outcomes;
@@ -329,12 +331,15 @@ impl VariantChoice {
 }
 
 /// How the [`Labels`] of a suite's tests are summed up into a score of conformance.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Scoring {
     /// By the features and editions of the language, as for test262.
+    #[default]
     ByFeature,
     /// By the modules of a runtime, as for Node's tests.
     ByModule,
+    /// By the subtests in each directory, as for the Web Platform Tests.
+    BySubtest,
 }
 
 /// An empty script on every machine where an engine runs. Most engines are probed with it as their argument.
@@ -404,6 +409,8 @@ pub struct CaseContext<'a> {
     pub variant_flags: Vec<String>,
     /// The flags that status files give the test.
     pub status_flags: Vec<String>,
+    /// What lists expect of its subtests.
+    pub subtest_rules: Vec<SubtestRule>,
     /// The words that status files set for the instance.
     pub outcomes: Outcomes,
     /// True if `outcomes` makes it a slow test.
@@ -471,6 +478,7 @@ impl CaseContext<'_> {
             warm: None,
             process: None,
             setup: None,
+            service: None,
             variant_flags: self.variant_flags,
             random_seed: Some(self.run.options.random_seed),
         }

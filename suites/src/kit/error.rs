@@ -213,6 +213,9 @@ pub enum OpenError {
     /// A checkout of test262 lacks its harness.
     #[error("{} looks like test262, but has no harness/assert.js: tests cannot run without the harness", .0.display())]
     NoHarness(PathBuf),
+    /// The directory that should be a checkout of the Web Platform Tests is not.
+    #[error("there is no checkout of WPT in {dir}, which lacks resources/testharness.js; to fetch one: git clone --depth 1 https://github.com/web-platform-tests/wpt {dir}", dir = .0.display())]
+    NoWpt(PathBuf),
     /// The directory that should be a checkout of test262 is not.
     #[error("there is no checkout of test262 in {}{}; to fetch it: {command}", .dir.display(), if *.is_submodule { ", which is a submodule" } else { "" })]
     NoCheckout {
@@ -305,6 +308,7 @@ impl OpenError {
             | Self::NoNode { .. }
             | Self::Refused(_)
             | Self::NoHarness(_)
+            | Self::NoWpt(_)
             | Self::NoCheckout { .. }
             | Self::Format(_)
             | Self::Host(HostError::Probe { .. })

@@ -25,6 +25,8 @@ pub struct Options {
     pub test_root: Option<PathBuf>,
     /// A checkout of test262 whose tests are a suite of the tree (`--test262`), relative to the root.
     pub test262: Option<PathBuf>,
+    /// A checkout of the Web Platform Tests that is a suite of the tree (`--wpt`), relative to the root.
+    pub wpt: Option<PathBuf>,
     /// GoogleTest binaries that are suites of the tree (`--gtest`), relative to the root.
     pub gtest: Vec<PathBuf>,
     /// The directory of the build (`--outdir`), relative to the root. It, or its directory `build`, contains
@@ -153,6 +155,7 @@ impl Default for Options {
             root: ReadRoot::unconfined(""),
             test_root: None,
             test262: None,
+            wpt: None,
             gtest: Vec::new(),
             may_be_part: false,
             skip_lists: Vec::new(),

@@ -456,7 +456,7 @@ impl<'a> Instance<'a> {
         if suite.kind.keeps_lang() && !tree.keeps_lang() {
             let lang = tree.run.options.lang.as_deref();
             set_lang(&mut case.env, &mut case.unset_env, lang);
-            if let Some(setup) = &mut case.setup {
+            for setup in case.preparing_commands_mut() {
                 set_lang(&mut setup.env, &mut setup.unset_env, lang);
             }
         }
@@ -472,6 +472,7 @@ impl<'a> Instance<'a> {
             id: self.stable_id(),
             variant_flags: self.variant_flags(),
             status_flags: self.status_flags(),
+            subtest_rules: test.suite.status.subtest_rules(test.subject()),
             outcomes: self.outcomes,
             slow: test.tree.is_slow(self.outcomes),
             strict: self.key.strict,

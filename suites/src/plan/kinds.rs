@@ -14,7 +14,8 @@ use crate::kit::options::Options;
 use crate::node::NodeTree;
 use crate::test262::Test262Tree;
 use crate::v8::V8Tree;
-use crate::{custom, node, test262, v8};
+use crate::wpt::WptTree;
+use crate::{custom, node, test262, v8, wpt};
 
 /// The file with which users describe a suite that no other kind recognizes.
 pub const SUITE_FILE: &str = custom::FILE;
@@ -47,8 +48,10 @@ impl Kinds {
             });
         }
         let is_suite_itself = options.test_root.as_deref() == Some(Path::new(""));
-        let has_own_runner =
+        // Node has a part of WPT, which `--wpt` may name. The tree then counts as a project like any other.
+        let is_native =
             node::is_root(&options.root) || !is_suite_itself && any_suite(&test_root, is_v8_suite);
+        let has_own_runner = is_native && options.wpt.is_none();
         if has_own_runner && let Some(dir) = &options.test262 {
             return Err(OpenError::Option {
                 option: "--test262",
@@ -60,9 +63,12 @@ impl Kinds {
         let has_test262 = options.test262.is_some() || test262::is_root(&options.root);
         let has_custom_suites =
             !options.gtest.is_empty() || any_suite(&test_root, custom::is_suite);
-        let has_only_custom_suites = has_custom_suites && !has_own_runner && !has_test262;
+        let has_only_custom_suites =
+            has_custom_suites && !has_own_runner && !has_test262 && options.wpt.is_none();
         // V8 comes last: Node has files called `testcfg.py` too, and custom suites may use V8's variants and builds.
-        let own: Box<dyn TreeKind> = if node::is_root(&options.root) {
+        let own: Box<dyn TreeKind> = if let Some(dir) = options.wpt.clone() {
+            Box::new(WptTree::read(options, &dir, has_test262)?)
+        } else if node::is_root(&options.root) {
             Box::new(NodeTree::read(options)?)
         } else if has_test262 {
             Box::new(Test262Tree::read(options, !has_custom_suites)?)
@@ -202,6 +208,10 @@ pub fn suite_of_file(file: &Path) -> Option<String> {
         if matches!(name.as_str(), "test" | "harness") && dir.parent().is_some_and(test262::is_root)
         {
             return Some(test262::SUITE.into());
+        }
+        // A checkout of WPT may be the root itself, with the project's reports in it.
+        if file.extension().is_some_and(|end| end == "js") && wpt::is_root(dir) {
+            return Some(wpt::SUITE.into());
         }
         // The tests of a custom suite may lie elsewhere in its tree.
         let suites = fs::read_dir(dir.join(default_test_root(dir))).ok()?;

@@ -30,6 +30,8 @@ pub struct ListedTest {
     pub parts: BTreeSet<TestPart>,
     /// The entries, in the list's order.
     pub entries: Vec<ListedEntry>,
+    /// The numbers, from 1, of the lines about subtests of this test alone. They are not among the entries.
+    pub subtest_lines: Vec<usize>,
     /// Whether a list in the format of an engine's own runner has an entry for it.
     pub is_imported: bool,
 }
@@ -89,6 +91,9 @@ impl Products {
         let tree = self.first();
         let file = index.and_then(|index| tree.given.get(index));
         let mut found = BTreeMap::new();
+        if tests.is_empty() {
+            return found;
+        }
         for suite in &tree.suites {
             let layer = file.map(|file| Layer::new(file, &suite.name));
             let imported = tree.given.iter().filter(|file| file.is_imported);
@@ -111,7 +116,11 @@ impl Products {
                     .flat_map(|layer| layer.entries_of(test.subject()))
                     .collect();
                 let entries = entries.into_iter().filter_map(|i| file?.entries.get(i));
+                let (of_subtests, entries): (Vec<&Entry>, Vec<&Entry>) =
+                    entries.partition(|entry| entry.subtests.is_some());
+                let of_subtests = of_subtests.iter().filter(|entry| !entry.is_pattern());
                 let entries = entries
+                    .into_iter()
                     .map(|entry| ListedEntry::new(entry, &parts, has_twin))
                     .collect();
                 let has_test = |layer: &Layer| layer.entries_of(test.subject()).next().is_some();
@@ -121,6 +130,7 @@ impl Products {
                         name,
                         parts,
                         entries,
+                        subtest_lines: of_subtests.map(|entry| entry.line).collect(),
                         is_imported: imported.iter().any(has_test),
                     },
                 );

@@ -251,6 +251,12 @@ impl Products {
         self.suites().find_map(|suite| suite.kind.scoring())
     }
 
+    /// Whether the suites have several kinds of scores, of which one file cannot tell.
+    pub fn has_several_scorings(&self) -> bool {
+        let mut all = self.suites().filter_map(|suite| suite.kind.scoring());
+        all.any(|scoring| Some(scoring) != self.scoring())
+    }
+
     /// Returns the labels of a test; `None` for tests of suites without labels, and for tests that cannot be read. Reads the
     /// test's source unless it was read recently.
     pub fn labels(&self, id: CaseId) -> Option<Labels> {

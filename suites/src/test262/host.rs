@@ -17,6 +17,7 @@ use super::frontmatter::Frontmatter;
 use super::marks::Marks;
 use super::template::{Filling, GoalError, Piece, argument, filled, has_piece, pieces, with_mark};
 use super::warm::{WarmFile, WarmHost};
+use super::wpt_host::WptHost;
 use crate::custom::RawAbort;
 use crate::expectations::skips::line_finder;
 use crate::kind::EMPTY;
@@ -85,6 +86,8 @@ pub struct Host {
     imported_module: Option<Goal>,
     /// How tests run in a warm engine, if they can.
     pub warm: Option<WarmHost>,
+    /// How the Web Platform Tests run.
+    pub wpt: WptHost,
     /// Patterns that find the reason of a failure.
     pub reasons: Vec<String>,
     pub(super) uncaught: Uncaught,
@@ -119,6 +122,7 @@ struct HostFile {
     module: Option<GoalFile>,
     imported_module: Option<GoalFile>,
     warm: Option<WarmFile>,
+    wpt: Option<WptHost>,
     error: Option<String>,
     abort: Option<RawAbort>,
     reasons: Vec<String>,
@@ -330,6 +334,7 @@ impl Host {
             module: None,
             imported_module: None,
             warm: None,
+            wpt: WptHost::default(),
             reasons: Vec::new(),
             uncaught: Uncaught {
                 pattern: file.error.clone().ok_or_else(|| missing("error"))?,
@@ -360,6 +365,9 @@ impl Host {
         }
         if let Some(warm) = &file.warm {
             self.warm = Some(WarmHost::read(warm)?);
+        }
+        if let Some(wpt) = &file.wpt {
+            self.wpt = wpt.checked()?;
         }
         Ok(())
     }

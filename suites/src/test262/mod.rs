@@ -37,13 +37,15 @@ mod read_ahead;
 mod suite;
 mod template;
 mod warm;
+mod wpt_host;
 
 pub use case::area;
 pub use checks::HostCheck;
 pub use edition::{Edition, Hints, proposed};
 pub use frontmatter::Frontmatter;
 pub use host::Host;
-pub use probe::ShellProbe;
+pub use probe::{ShellProbe, host_of};
+pub use wpt_host::Scope;
 
 /// The name of a checkout's only suite.
 pub const SUITE: &str = "test262";
@@ -51,7 +53,7 @@ pub const SUITE: &str = "test262";
 const TIMEOUT: f64 = 10.0;
 
 /// The time limit of other suites in the same project, in seconds.
-const TIMEOUT_OF_OTHERS: f64 = 60.0;
+pub const TIMEOUT_OF_OTHERS: f64 = 60.0;
 /// Where test262 is published.
 const REPOSITORY: &str = "https://github.com/tc39/test262";
 
@@ -109,7 +111,7 @@ impl Test262Tree {
             opening.reading,
         )?;
         let program = run.engine();
-        let (host, note) = probe::host_of(run)?;
+        let (host, note) = host_of(run)?;
         let mut warnings = Vec::from_iter(note);
         if let Some(warming) = &run.options.warm
             && let Some(why) = why_not_warm(warming, &host, &program)?
@@ -161,7 +163,7 @@ fn why_not_warm(
 }
 
 /// Returns the facts of a run whose tests have this many seconds by default.
-fn facts(options: Options, timeout: f64) -> Result<RunFacts, OpenError> {
+pub fn facts(options: Options, timeout: f64) -> Result<RunFacts, OpenError> {
     let build = assumed_build(&options)?;
     RunFacts::new(options, SUITE.into(), TreeRules::new("d8", timeout), build)
 }

@@ -56,6 +56,10 @@ pub enum GoalError {
         "'file' of [script] and [warm] needs %{{test}} or %{{mark}}, or no test could prove that it reached its end"
     )]
     NoMark,
+    #[error(
+        "'args' of [wpt] needs {COMPILED}, and may have %{{location}}, but no other placeholder"
+    )]
+    WptArguments,
 }
 
 /// Parses the text of a compiled file.

@@ -10,6 +10,7 @@ use flotilla_messages::packet::Elsewhere;
 use flotilla_messages::{
     Arg, Cases, ChangedInputs, Checks, Judge, Part, Program, TestCase, TestName,
 };
+use flotilla_messages::{SetupCommand, SubtestRule};
 use flotilla_os::starting_threads;
 use flotilla_scheduler::changes::{InputWatch, SentChanges};
 
@@ -100,8 +101,11 @@ impl Handler<Make> for CaseMaker {
 
 /// Converts a case to the form that is sent: the path of an engine outside the root becomes its place in the tree.
 pub(super) fn relocate(case: &mut TestCase, elsewhere: &[Elsewhere]) {
-    let of_setup = case.setup.as_deref_mut().map(|setup| &mut setup.program);
-    relocate_programs([&mut case.program].into_iter().chain(of_setup), elsewhere);
+    let before = case
+        .preparing_commands_mut()
+        .map(|command| &mut command.program);
+    relocate_programs(before, elsewhere);
+    relocate_programs([&mut case.program].into_iter(), elsewhere);
 }
 
 /// Replaces the paths of programs outside the root by their places in the tree.
@@ -142,7 +146,7 @@ pub(super) fn wire_size(case: &TestCase) -> usize {
         Program::Shell(shell) => arg(shell),
         Program::Builtin => 0,
     };
-    let setup = case.setup.as_deref().map_or(0, |setup| {
+    let of_command = |setup: &SetupCommand| {
         let env = setup
             .env
             .iter()
@@ -154,7 +158,13 @@ pub(super) fn wire_size(case: &TestCase) -> usize {
             .chain(env)
             .chain(setup.unset_env.iter().map(String::len));
         FIXED + program(&setup.program) + texts.map(|text| text + AROUND).sum::<usize>()
-    });
+    };
+    let service_file = case
+        .service
+        .as_ref()
+        .and_then(|service| service.file.as_ref());
+    let setup = case.preparing_commands().map(of_command).sum::<usize>()
+        + service_file.map_or(0, String::len);
     let TestName {
         suite,
         name,
@@ -172,8 +182,13 @@ pub(super) fn wire_size(case: &TestCase) -> usize {
         .chain(&case.prefix)
         .chain(&case.unset_env)
         .map(String::len);
+    let rule_size = |rule: &SubtestRule| {
+        let pieces = rule.pieces.iter().map(|piece| piece.len() + AROUND);
+        pieces.sum::<usize>() + AROUND * (rule.statuses.len() + 2)
+    };
     let patterns = match &case.judge {
         Judge::Checks(checks) => texts_of(checks).map(String::len).collect(),
+        Judge::Subtests { rules, .. } => rules.iter().map(rule_size).collect(),
         _ => Vec::new(),
     };
     let env = case

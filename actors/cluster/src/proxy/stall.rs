@@ -74,10 +74,8 @@ impl StallWatch {
 
     /// The peer has this test, and may be running it, or a debugger on it.
     pub(super) fn has(&mut self, case: &TestCase) {
-        let setup = case
-            .setup
-            .as_ref()
-            .map_or(Duration::ZERO, |setup| setup.timeout);
+        let before = case.preparing_commands().map(|command| command.timeout);
+        let setup = before.fold(Duration::ZERO, Duration::saturating_add);
         let limit = case
             .timeout
             .saturating_add(case.term_grace.unwrap_or_default())

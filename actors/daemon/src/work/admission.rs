@@ -120,10 +120,17 @@ pub fn confined(case: &TestCase) -> Result<(), AdmissionError> {
             "a command prefix is only allowed on the client's machine",
         ));
     }
-    let setup = case.setup.as_deref();
+    // The program of a service may be one of this machine, by its name. Any test could start that as well.
+    let is_name = |program: &Program| matches!(program, Program::Shell(Arg::Text(name)) if !name.contains('/'));
+    let of_service = case
+        .service
+        .as_ref()
+        .map(|service| &service.command.program);
+    let of_setup = case.setup.as_ref().map(|setup| &setup.program);
     for program in [&case.program]
         .into_iter()
-        .chain(setup.map(|setup| &setup.program))
+        .chain(of_setup)
+        .chain(of_service.filter(|program| !is_name(program)))
     {
         match program {
             Program::Builtin => {}
@@ -135,7 +142,7 @@ pub fn confined(case: &TestCase) -> Result<(), AdmissionError> {
             }
         }
     }
-    let setup_args = setup.iter().flat_map(|setup| &setup.args);
+    let setup_args = case.preparing_commands().flat_map(|command| &command.args);
     for arg in case.all_args().chain(setup_args) {
         match arg {
             Arg::Path(path) | Arg::Embedded { path, .. } => below("an argument", path)?,
@@ -166,11 +173,10 @@ pub fn confined(case: &TestCase) -> Result<(), AdmissionError> {
         .iter()
         .flat_map(|process| &process.supplied)
         .map(|(name, _)| name);
-    let mut variables = case
-        .env
-        .keys()
-        .chain(supplied)
-        .chain(setup.iter().flat_map(|setup| setup.env.keys()));
+    let mut variables = case.env.keys().chain(supplied).chain(
+        case.preparing_commands()
+            .flat_map(|command| command.env.keys()),
+    );
     match variables.find(|name| !is_passed_on(name)) {
         Some(name) => Err(AdmissionError::ReservedVariable(name.clone())),
         None => Ok(()),

@@ -672,7 +672,9 @@ impl Session {
             }) => {
                 let difference = difference.as_ref().map_or(0, String::len);
                 let diagnosis = output.diagnosis.as_ref().map_or(0, |it| it.size());
-                output.stdout.bytes.len() + output.stderr.bytes.len() + difference + diagnosis
+                let subtests = output.subtests.as_ref().map_or(0, |all| all.size());
+                let streams = output.stdout.bytes.len() + output.stderr.bytes.len();
+                streams + difference + diagnosis + subtests
             }
             RemoteEnding::Failed { reason, .. } | RemoteEnding::Unable { reason } => {
                 self.done.others += 1;

@@ -110,12 +110,10 @@ impl Patience {
     /// Cuts the times that a test asks for. Returns whether its time limit was among them.
     pub(super) fn cut(&self, case: &mut TestCase) -> bool {
         let is_cut = case.timeout > self.test;
-        let setup = case.setup.as_mut().map(|setup| &mut setup.timeout);
-        for time in [&mut case.timeout]
-            .into_iter()
-            .chain(&mut case.term_grace)
-            .chain(setup)
-        {
+        for command in case.preparing_commands_mut() {
+            command.timeout = self.test.min(command.timeout);
+        }
+        for time in [&mut case.timeout].into_iter().chain(&mut case.term_grace) {
             *time = self.test.min(*time);
         }
         is_cut

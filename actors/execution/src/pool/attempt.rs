@@ -9,7 +9,8 @@ use std::time::Duration;
 use flotilla_judge::{Judging, RegexCache, has_native_stack};
 use flotilla_messages::port::work::JudgedRun;
 use flotilla_messages::{
-    Comparison, Judgement, Memory, Outcome, Output, SetupCommand, Stacks, Streams, TestCase,
+    Comparison, Judgement, Memory, Outcome, Output, Service, SetupCommand, Stacks, Streams,
+    TestCase,
 };
 use flotilla_os::process::{
     Ended, FORK_SERVER, Launch, Limits, LongReader, ProcessError, SerialLock, StopSwitch, Worker,
@@ -23,6 +24,7 @@ use super::permits::Permits;
 use super::prerequisites::SetupError;
 use super::residents::{FORKS_PER_SERVER, can_fork};
 use super::scratch_dir::{ScratchDir, ScratchError};
+use super::services::{self, ServicePlace};
 use super::stacks::StackCollector;
 use super::surroundings::Surroundings;
 use super::warm::WarmSlot;
@@ -34,6 +36,8 @@ const SETUP_GRACE: Duration = Duration::from_secs(2);
 const SETUP_OUTPUT: usize = 64 << 10;
 /// Number of bytes that are kept at least until the verdict, for a judge that needs all of them.
 const WHOLE_OUTPUT: usize = 16 << 20;
+/// The most bytes of subtests that a client gets. A frame has room for these beside both streams.
+const MAX_SENT_SUBTESTS: usize = 3 << 19;
 
 /// The signals with which a program crashes. Others come from outside, so a stack would say nothing.
 const CRASH_SIGNALS: [&str; 7] = [
@@ -65,7 +69,9 @@ impl<'a> Attempt<'a> {
     pub(super) fn run(mut self, case: TestCase, alone: bool) -> LeaseResult {
         let setup = self.setup();
         let needs_network = case.process.as_ref().is_some_and(|it| it.needs_network);
-        let isolated = case.serial && setup.isolates_serial && !alone && !needs_network;
+        // A network namespace would have no service.
+        let shares_network = alone || needs_network || case.service.is_some();
+        let isolated = case.serial && setup.isolates_serial && !shares_network;
 
         // The tests of other runs on this machine may be in the way. The daemon knows about HEAVY
         // tests and groups, and the lock keeps serial tests apart even without a daemon.
@@ -85,6 +91,58 @@ impl<'a> Attempt<'a> {
             *self.serial_lock = Some(lock);
         }
 
+        if let Some(command) = &case.setup {
+            match self
+                .control
+                .setups
+                .result(command, || self.run_setup(command))
+            {
+                Some(Ok(())) => {}
+                None => return LeaseResult::Withdrawn,
+                Some(Err(error)) if error.is_shortage => return self.unable(error.to_string()),
+                // Another machine may have what the command needs.
+                Some(Err(error)) => return self.cannot_run(case, error.to_string(), true),
+            }
+        }
+        let result = match case.service.clone() {
+            Some(service) => self.run_with_service(case, &service),
+            None => self.run_prepared(case, isolated),
+        };
+        if setup.client.is_some() && has_too_many_subtests(&result) {
+            return self.unable("the results of its subtests are too large to be sent".into());
+        }
+        result
+    }
+
+    /// Runs a test beside its service. Its result counts only if the service has lived to its end.
+    fn run_with_service(&mut self, case: TestCase, service: &Service) -> LeaseResult {
+        let setup = self.setup();
+        let services = &self.control.services;
+        let place = || ServicePlace {
+            launcher: setup.launcher.clone(),
+            builtin: setup.builtin.clone(),
+            marker: setup.run.value(services::LEASE),
+            scratch: setup.scratch.clone(),
+        };
+        let ports = match services.ports(service, place, self.switch) {
+            Some(Ok(ports)) => ports,
+            Some(Err(error)) => return self.unable(error.to_string()),
+            None => return LeaseResult::Withdrawn,
+        };
+        let mut result = self.run_prepared(ports.told_case(&case), false);
+        if let LeaseResult::Judged(judged) = &mut result {
+            if let Err(error) = services.check(service) {
+                return self.unable(error.to_string());
+            }
+            // Otherwise the ports would make it another test in each run.
+            judged.case = case;
+        }
+        result
+    }
+
+    /// Runs a test for which this machine is ready, and tries the baseline on it if that is due.
+    fn run_prepared(&mut self, case: TestCase, isolated: bool) -> LeaseResult {
+        let setup = self.setup();
         let mut result = self.run_warm_or_cold(case, isolated);
         if let LeaseResult::Judged(judged) = &mut result {
             self.report_ends_of_engines(judged);
@@ -96,7 +154,7 @@ impl<'a> Attempt<'a> {
             let budget = &self.control.baseline_trials;
             let root = setup.launcher.root();
             let again = &mut Again {
-                attempt: &mut self,
+                attempt: self,
                 isolated,
             };
             if let Some(trial) = baseline::try_on(baseline, budget, root, &judged.case, again) {
@@ -112,15 +170,6 @@ impl<'a> Attempt<'a> {
         let setup = self.setup();
         let root = setup.launcher.root();
 
-        if let Some(command) = &case.setup {
-            match control.setups.result(command, || self.run_setup(command)) {
-                Some(Ok(())) => {}
-                None => return LeaseResult::Withdrawn,
-                Some(Err(error)) if error.is_shortage => return self.unable(error.to_string()),
-                // Another machine may have what the command needs.
-                Some(Err(error)) => return self.cannot_run(case, error.to_string(), true),
-            }
-        }
         // A test whose expected file is missing still runs, so that the report can show its output.
         let (expected, unreadable) = match expected_output(&case, root, setup.exec.writes_expected)
         {
@@ -503,6 +552,15 @@ impl baseline::Rerun for Again<'_, '_> {
     }
 }
 
+/// Whether a result would not fit into a frame to the client.
+fn has_too_many_subtests(result: &LeaseResult) -> bool {
+    let LeaseResult::Judged(judged) = result else {
+        return false;
+    };
+    let subtests = judged.run.output.subtests.as_ref();
+    subtests.is_some_and(|subtests| subtests.size() > MAX_SENT_SUBTESTS)
+}
+
 /// Whether the output is that of a crash of which a debugger could say more.
 fn can_debug(case: &TestCase, output: &Output) -> bool {
     let signal = output.exit.signal_name().unwrap_or_default();
@@ -576,6 +634,7 @@ fn until_judged<E>(
             why: Some(why),
         });
         if let Some(judgement) = suspended.or_else(|| judging.judge(&output, regexes)) {
+            output.subtests = judging.subtests;
             return Ok(Some((output, judgement)));
         }
     }

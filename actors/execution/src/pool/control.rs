@@ -18,6 +18,7 @@ use super::permits::Permits;
 use super::prerequisites::Setups;
 use super::prerequisites::Trials;
 use super::residents::Residents;
+use super::services::Services;
 use super::stacks::StackBudget;
 use crate::executor::{LeaseId, LeaseResult};
 
@@ -80,6 +81,8 @@ pub struct Control {
     pub(super) trials: Trials,
     /// The setup commands of the run's tests.
     pub(super) setups: Setups,
+    /// The services of the run's tests.
+    pub(super) services: Services,
     /// The fork servers of the built-in shell.
     pub(super) servers: Residents,
     /// The warm engines.
@@ -125,6 +128,7 @@ impl Control {
             baseline_trials: TrialBudget::default(),
             setup,
             setups: Setups::default(),
+            services: Services::default(),
             servers: Residents::default(),
             engines: Residents::default(),
             oom_kills: OomKills::from_now(),
@@ -280,8 +284,9 @@ impl Control {
         self.setup.orphans.as_ref().is_none_or(Orphans::end_all)
     }
 
-    /// Ends the fork servers and warm engines that run no test.
+    /// Ends the services, and the fork servers and warm engines that run no test.
     pub fn end_residents(&self) {
+        self.services.end();
         self.servers.end();
         self.engines.end();
     }

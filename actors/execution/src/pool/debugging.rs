@@ -23,6 +23,11 @@ pub enum DebuggingError {
     /// The test has an input, which the debugger would take for its own commands.
     #[error("the test reads {0} as its input, and the debugger needs that for its commands")]
     Input(String),
+    /// The test needs a service, which only a run starts.
+    #[error(
+        "the test needs a service, which only a run starts; put the debugger into --command-prefix"
+    )]
+    Service,
     /// The setup command of the test fails.
     #[error("the setup command failed: {0}")]
     Setup(ExitStatus),
@@ -55,6 +60,9 @@ pub fn debug(
         && process.streams != Streams::Terminal
     {
         return Err(DebuggingError::Input(input.relative()));
+    }
+    if case.service.is_some() {
+        return Err(DebuggingError::Service);
     }
     let run = RunId::random();
     // Without a reaper, only a debugger that leaves processes behind is a nuisance.

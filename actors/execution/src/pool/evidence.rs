@@ -62,7 +62,10 @@ impl RunEvidence<'_> {
         }
         let difference = difference(case, &output, &judgement, expected);
         let is_failure = matches!(judgement.outcome, Outcome::Fail | Outcome::Crash);
+        // The subtests say better than the output why their file fails.
+        let is_explained = output.subtests.is_some() && judgement.outcome == Outcome::Fail;
         if is_failure
+            && !is_explained
             && !case.expectation.allows(judgement.outcome)
             && let Some(why) = &judgement.why
         {

@@ -27,6 +27,7 @@ mod prerequisites;
 mod residents;
 mod runner;
 mod scratch_dir;
+mod services;
 mod stacks;
 mod surroundings;
 mod warm;

@@ -115,19 +115,25 @@ impl SetupError {
 
     /// Describes a command that has failed with this output.
     pub fn from_output(command: &SetupCommand, output: &Output) -> Self {
-        let mut why = if output.timed_out {
+        let why = if output.timed_out {
             format!("it did not end within {} s", command.timeout.as_secs_f64())
         } else {
             format!("it ended with {}", output.exit)
         };
-        for stream in [&output.stdout, &output.stderr] {
-            let said = last_lines(&stream.text());
-            if !said.is_empty() {
-                why = format!("{why}\n{said}");
-            }
-        }
-        Self::new(command, why)
+        Self::new(command, why + &last_words(output))
     }
+}
+
+/// Returns the last lines of both streams of a process, each after a line break.
+pub(super) fn last_words(output: &Output) -> String {
+    let mut words = String::new();
+    for stream in [&output.stdout, &output.stderr] {
+        let said = last_lines(&stream.text());
+        if !said.is_empty() {
+            words = format!("{words}\n{said}");
+        }
+    }
+    words
 }
 
 /// Returns the end of a text: what a program prints last usually explains its failure.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use flotilla_messages::Conclusion;
 use flotilla_messages::untrusted::{NAME, SHORT, untrusted_text};
-use flotilla_suites::TEST262;
+use flotilla_suites::{Scoring, TEST262};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use serde_json::json;
 
@@ -28,6 +28,9 @@ const BAR_COLUMNS: u64 = 20;
 const FEATURE_RULE: &str =
     "A file is left out of a feature if it needs another one that is wholly missing.";
 
+/// The heading of a column that counts files.
+const FILES: &str = "files";
+
 /// The rows of a table: a name and its score.
 type Rows = Vec<(String, Score)>;
 
@@ -45,10 +48,10 @@ pub struct ScoreCard<'a> {
 
 impl ScoreCard<'_> {
     fn suite(&self) -> &'static str {
-        if self.scores.by_module {
-            "Node.js tests"
-        } else {
-            TEST262
+        match self.scores.scoring {
+            Scoring::ByFeature => TEST262,
+            Scoring::ByModule => "Node.js tests",
+            Scoring::BySubtest => "WPT",
         }
     }
 
@@ -74,8 +77,15 @@ impl ScoreCard<'_> {
 
     fn counts(&self) -> String {
         let total = self.scores.total();
+        let (unit, rule) = match self.scores.scoring {
+            Scoring::BySubtest => (
+                "Subtests",
+                "A file that is skipped or does not complete counts as one more that has not passed. HTML is left out.",
+            ),
+            _ => ("Files", "A skipped file counts as not passed."),
+        };
         format!(
-            "Files that pass: {} of {} (failing: {}, skipped: {}). A skipped file counts as not passed.",
+            "{unit} that pass: {} of {} (failing: {}, skipped: {}). {rule}",
             total.passed,
             total.tests,
             total.failed(),
@@ -108,7 +118,10 @@ impl ScoreCard<'_> {
         parts.extend(tables(self.scores));
         let features = features(self.scores);
         if !features.is_empty() {
-            parts.extend([format!("{FEATURE_RULE}\n"), table("feature", &features)]);
+            parts.extend([
+                format!("{FEATURE_RULE}\n"),
+                table("feature", FILES, &features),
+            ]);
         }
         parts.join("\n")
     }
@@ -121,7 +134,7 @@ impl ScoreCard<'_> {
             "total": self.scores.total(),
             "areas": BTreeMap::from_iter(directories(self.scores, TABLE_DEPTH)),
         });
-        if !self.scores.by_module {
+        if self.scores.scoring == Scoring::ByFeature {
             document["editions"] = json!(BTreeMap::from_iter(editions(self.scores)));
             document["features"] = json!(self.scores.features());
         }
@@ -151,7 +164,7 @@ impl ScoreCard<'_> {
                         @if let Some(warning) = self.warning() { p.note.warn { (warning) } }
                     }
                     section.card {
-                        h2 { @if self.scores.by_module { "Modules" } @else { "Directories" } }
+                        h2 { @if self.scores.scoring == Scoring::ByModule { "Modules" } @else { "Directories" } }
                         (branches(&tree))
                     }
                     div.side {
@@ -204,7 +217,11 @@ pub fn overview(scores: &Scores, console: &Console) -> String {
     let width = names.max().unwrap_or_default().min(NAME);
     let digits = scores.total().tests.to_string().len();
 
-    let mut text = console.styled(Style::Strong, "Files that pass in all modes:");
+    let title = match scores.scoring {
+        Scoring::BySubtest => "Subtests that pass:",
+        _ => "Files that pass in all modes:",
+    };
+    let mut text = console.styled(Style::Strong, title);
     for rows in tables.iter().filter(|rows| !rows.is_empty()) {
         text.push('\n');
         for (name, score) in rows {
@@ -268,10 +285,14 @@ pub fn features(scores: &Scores) -> Rows {
 fn tables(scores: &Scores) -> Vec<String> {
     let mut rows = directories(scores, TABLE_DEPTH);
     rows.push(("all".into(), scores.total()));
-    if scores.by_module {
-        return vec![table("module", &rows)];
+    match scores.scoring {
+        Scoring::ByFeature => vec![
+            table("area", FILES, &rows),
+            table("edition", FILES, &editions(scores)),
+        ],
+        Scoring::ByModule => vec![table("module", FILES, &rows)],
+        Scoring::BySubtest => vec![table("directory", "of", &rows)],
     }
-    vec![table("area", &rows), table("edition", &editions(scores))]
 }
 
 /// Returns a name that a tree has chosen as Markdown that shows it.
@@ -286,13 +307,13 @@ fn as_markdown(name: &str) -> String {
     text
 }
 
-/// Formats a Markdown table that is also readable as plain text.
-fn table(title: &str, rows: &Rows) -> String {
+/// Formats a Markdown table that is also readable as plain text. `total` heads the column of the totals.
+fn table(title: &str, total: &str, rows: &Rows) -> String {
     let rows = Vec::from_iter(rows.iter().map(|(name, score)| (as_markdown(name), score)));
     let widths = rows.iter().map(|(name, _)| name.chars().count());
     // One long name in a record must not widen all rows.
     let width = widths.fold(title.len(), usize::max).min(100);
-    let mut text = format!("| {title:<width$} | passed |  files |         | skipped |\n");
+    let mut text = format!("| {title:<width$} | passed | {total:>6} |         | skipped |\n");
     text.push_str(&format!(
         "|-{:-<width$}-|-------:|-------:|--------:|--------:|\n",
         ""

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use flotilla_messages::{Cases, Event, EventKind, Reporter, RunEnd};
-use flotilla_suites::TEST262;
+use flotilla_suites::{TEST262, WPT};
 use formats::ScoreCard;
 pub use formats::{directories, editions, features};
 pub use scores::{Score, Scorer, Scores};
@@ -48,9 +48,9 @@ impl Conformance {
     ) -> Self {
         let selection = context.selection_with_shard();
         let others = selection.replace(Context::ALL_TESTS, "");
-        let is_whole = others
-            .split_whitespace()
-            .all(|word| word.trim_end_matches('/') == TEST262 || word == "--run-skipped");
+        let is_whole = others.split_whitespace().all(|word| {
+            [TEST262, WPT].contains(&word.trim_end_matches('/')) || word == "--run-skipped"
+        });
         Self {
             console,
             files,

@@ -3,8 +3,10 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use flotilla_messages::{CaseId, Cases, Labels, Outcome, TestName, TestReport};
-use flotilla_suites::{Edition, Hints, TEST262};
+use flotilla_messages::{
+    CaseId, Cases, Labels, Outcome, SubtestStatus, Subtests, TestName, TestReport,
+};
+use flotilla_suites::{Edition, Hints, Scoring, TEST262, WPT};
 use serde::Serialize;
 
 use crate::record::RunInfo;
@@ -12,7 +14,7 @@ use crate::record::RunInfo;
 /// A function that returns the labels of a test.
 pub type Lookup = Box<dyn Fn(CaseId) -> Option<Labels>>;
 
-/// The numbers of some test files.
+/// The numbers of some test files, or of their subtests. A file that was skipped counts as one subtest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Score {
     /// The files of which all runs passed.
@@ -25,9 +27,31 @@ pub struct Score {
 
 impl Score {
     fn add(&mut self, file: &ScoredFile) {
+        if let Some(subtests) = file.subtests {
+            self.passed += subtests.passed;
+            self.tests += subtests.tests;
+            return;
+        }
         self.passed += u64::from(file.result == FileResult::Passed);
         self.skipped += u64::from(file.result == FileResult::Skipped);
         self.tests += 1;
+    }
+
+    /// Returns the score of a file's subtests. If its harness has not ended well, that counts as one that fails: nobody
+    /// knows how many have not run.
+    fn of_subtests(subtests: &Subtests) -> Self {
+        let has_passed = |status| status == SubtestStatus::Pass;
+        let is_complete = subtests
+            .harness()
+            .is_some_and(|harness| has_passed(harness.status));
+        Self {
+            passed: subtests
+                .named()
+                .filter(|one| has_passed(one.status))
+                .count() as u64,
+            skipped: 0,
+            tests: subtests.named().count() as u64 + u64::from(!is_complete),
+        }
     }
 
     /// Returns the number of files that ran and did not pass.
@@ -60,14 +84,16 @@ struct ScoredFile {
     features: Vec<String>,
     is_negative: bool,
     result: FileResult,
+    /// The score of its subtests in its worst run, if it has any.
+    subtests: Option<Score>,
 }
 
 /// The scores of a run.
 #[derive(Debug, Default)]
 pub struct Scores {
     files: BTreeMap<String, ScoredFile>,
-    /// Whether the tests are those of Node.js, which have modules in place of directories, and no editions.
-    pub by_module: bool,
+    /// What is counted. Only test262 has editions and features, and Node.js has modules in place of directories.
+    pub scoring: Scoring,
 }
 
 impl Scores {
@@ -97,7 +123,7 @@ impl Scores {
     /// Returns the scores of the editions.
     pub fn editions(&self) -> BTreeMap<Edition, Score> {
         let mut scores: BTreeMap<Edition, Score> = BTreeMap::new();
-        if self.by_module {
+        if self.scoring != Scoring::ByFeature {
             return scores;
         }
         for file in self.files.values() {
@@ -181,13 +207,13 @@ impl Scorer {
         }
     }
 
-    /// Creates a scorer for Node's tests.
-    pub fn by_module(lookup: Lookup) -> Self {
+    /// Creates a scorer for Node's tests, or for the Web Platform Tests.
+    pub fn without_features(lookup: Lookup, scoring: Scoring) -> Self {
         Self {
             lookup,
             proposed: Vec::new(),
             scores: Scores {
-                by_module: true,
+                scoring,
                 ..Scores::default()
             },
         }
@@ -197,7 +223,9 @@ impl Scorer {
     pub fn from_record(info: &RunInfo, lookup: Lookup) -> Option<Self> {
         match &info.proposed_features {
             Some(proposed) => Some(Self::new(lookup, proposed.clone())),
-            None => info.by_module.then(|| Self::by_module(lookup)),
+            None if info.by_module => Some(Self::without_features(lookup, Scoring::ByModule)),
+            None if info.by_subtest => Some(Self::without_features(lookup, Scoring::BySubtest)),
+            None => None,
         }
     }
 
@@ -209,6 +237,15 @@ impl Scorer {
             Outcome::Fail | Outcome::Crash | Outcome::Timeout => FileResult::Failed,
         };
         self.add(&report.name, (self.lookup)(report.test), result);
+        if let Some(subtests) = report.subtests()
+            && let Some(file) = self.scores.files.get_mut(&report.name.name)
+        {
+            let both = file
+                .subtests
+                .into_iter()
+                .chain([Score::of_subtests(subtests)]);
+            file.subtests = both.min_by_key(|score| score.passed);
+        }
     }
 
     /// Counts the tests that a run has skipped, once it has ended.
@@ -220,8 +257,15 @@ impl Scorer {
 
     /// Counts one run of a test. One that cannot be read has no labels.
     fn add(&mut self, name: &TestName, labels: Option<Labels>, result: FileResult) {
+        let is_of_suite = match self.scores.scoring {
+            // Pages have no labels. They are for browsers, so they say nothing about a runtime.
+            Scoring::BySubtest => {
+                name.suite == WPT && (labels.is_some() || result != FileResult::Skipped)
+            }
+            _ => name.suite == TEST262,
+        };
         let labels = labels.unwrap_or_default();
-        let (key, directory) = if self.scores.by_module {
+        let (key, directory) = if self.scores.scoring == Scoring::ByModule {
             // Node has tests of one name in several suites, and as both script and module.
             let module = if labels.area.is_empty() {
                 &name.suite
@@ -229,13 +273,13 @@ impl Scorer {
                 &labels.area
             };
             (name.to_string(), module.as_str())
-        } else if name.suite == TEST262 {
-            (
-                name.name.clone(),
-                name.name
-                    .rsplit_once('/')
-                    .map_or(".", |(directory, _)| directory),
-            )
+        } else if is_of_suite {
+            // The query of a variant may have slashes.
+            let file = name.name.split('?').next().unwrap_or_default();
+            let directory = file
+                .rsplit_once('/')
+                .map_or(".", |(directory, _)| directory);
+            (name.name.clone(), directory)
         } else {
             return;
         };
@@ -252,6 +296,7 @@ impl Scorer {
             features: labels.features.clone(),
             is_negative: labels.is_negative,
             result,
+            subtests: None,
         });
         file.result = file.result.max(result);
     }

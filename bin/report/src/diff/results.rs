@@ -10,7 +10,10 @@ use std::path::{Path, PathBuf};
 use std::{fmt, io};
 
 use flotilla_messages::name::typed;
-use flotilla_messages::{Cases, Conclusion, Event, EventKind, Outcome, TestName, Verdict};
+use flotilla_messages::{
+    Cases, Conclusion, Event, EventKind, Outcome, SubtestStatus, TestName, TestReport, Verdict,
+};
+use flotilla_suites::expectations::subtests::SEPARATOR;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -43,17 +46,21 @@ pub enum ResultsError {
 pub struct NamedTest {
     /// `suite/name`.
     pub name: String,
-    /// The variant, and the subtest if there is one: `default, strict`; empty if the file has none.
+    /// The variant, and the mode if there is one: `default, strict`; empty if the file has none.
     pub variant: String,
     /// The build, such as `x64.release`, if a file has the results of several; else empty.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub build: String,
+    /// The subtest as lists have it, if this is one; else empty.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub subtest: String,
 }
 
 impl fmt::Display for NamedTest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&typed(&self.name))?;
         match (self.variant.as_str(), self.build.as_str()) {
+            _ if !self.subtest.is_empty() => write!(f, " {SEPARATOR} {}", self.subtest),
             ("", "") => Ok(()),
             (variant, "") => write!(f, " ({variant})"),
             ("", build) => write!(f, " ({build})"),
@@ -167,6 +174,29 @@ fn outcome<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Outcome, D::Err
     Outcome::named(&word).ok_or_else(|| D::Error::custom(format!("unknown outcome '{word}'")))
 }
 
+/// Returns the subtests of a file as tests of their own. `file` names the file.
+fn subtest_verdicts(report: &TestReport, file: &NamedTest) -> Vec<(NamedTest, Verdict)> {
+    let mut verdicts = Vec::new();
+    for result in report.subtests().iter().flat_map(|all| &all.results) {
+        let test = NamedTest {
+            subtest: result.label(),
+            ..file.clone()
+        };
+        let outcome = match result.status {
+            SubtestStatus::Pass => Outcome::Pass,
+            _ => Outcome::Fail,
+        };
+        verdicts.push((
+            test,
+            Verdict {
+                outcome,
+                as_expected: result.as_expected,
+            },
+        ));
+    }
+    verdicts
+}
+
 impl Results {
     /// Reads a file.
     ///
@@ -203,6 +233,7 @@ impl Results {
             name: name.path(),
             variant: name.variation(),
             build: String::new(),
+            subtest: String::new(),
         };
         let selection = Some(Context::from_record(reader).selection_with_shard());
         let mut results = Self {
@@ -224,6 +255,9 @@ impl Results {
                 } else {
                     results.tests.insert(test(&report.name), report.verdict());
                 }
+                results
+                    .tests
+                    .extend(subtest_verdicts(report, &test(&report.name)));
             }
             EventKind::RunFinished(end) => results.gaps = end.conclusion().incomplete_because(),
             _ => {}
@@ -282,6 +316,7 @@ impl Results {
             name,
             variant: variant.into(),
             build: build.into(),
+            subtest: String::new(),
         };
 
         // The file has the unexpected results, and those of reruns; the last one counts.
@@ -431,6 +466,7 @@ mod tests {
             name: name.into(),
             variant: "stress".into(),
             build: String::new(),
+            subtest: String::new(),
         };
         assert_eq!(
             results.seen(&named("s/d")),

@@ -12,10 +12,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flotilla_judge::is_doubtful_end;
-use flotilla_messages::{Cases, Event, EventKind, Outcome, Reporter, RunEnd, TestName, TestReport};
+use flotilla_messages::untrusted::{SHORT, untrusted_text};
+use flotilla_messages::{
+    Cases, Event, EventKind, Outcome, Reporter, RunEnd, TestCase, TestName, TestReport,
+};
 use flotilla_suites::expectations::plain::{ListLines, name_in, with_new_outcomes, written};
 use flotilla_suites::{ListedEntry, ListedTest, TestPart, listed_key};
 
+use super::subtest_lines::EndedSubtests;
 use super::{ReportFile, outlook};
 use crate::context::Context;
 use crate::format::counted;
@@ -38,6 +42,8 @@ pub struct Expectations {
     /// The full names of the tests that skipped themselves, or could not run.
     skipped: BTreeSet<String>,
     tests: BTreeMap<String, BTreeMap<TestPart, Ended>>,
+    /// The subtests of the tests that have any.
+    subtests: BTreeMap<String, EndedSubtests>,
     /// The number of unexpected outcomes that are not written, since the list skips their tests.
     skipped_by_list: Cell<u64>,
     /// The full names of the tests that could not run.
@@ -111,6 +117,7 @@ impl Expectations {
             cases,
             skipped: BTreeSet::new(),
             tests: BTreeMap::new(),
+            subtests: BTreeMap::new(),
             skipped_by_list: Cell::default(),
             unrun: BTreeSet::new(),
             is_overridden: false,
@@ -158,12 +165,25 @@ impl Expectations {
             .or_default()
             .entry(part)
             .or_default();
-        ended.is_unexpected |= report.counts_as_failure();
+        let mut attempts: Vec<&TestReport> = report.attempts().collect();
         if report.flaky() && !report.fails_as_flaky {
-            ended.outcomes.insert(outcome_once_listed(report));
-        } else {
-            let run = report.attempts().filter(|attempt| attempt.output.is_some());
-            ended.outcomes.extend(run.map(outcome_once_listed));
+            attempts = vec![report];
+        }
+        attempts.retain(|attempt| attempt.output.is_some());
+        ended
+            .outcomes
+            .extend(attempts.iter().copied().map(outcome_once_listed));
+        if report.subtests().is_none() {
+            ended.is_unexpected |= report.counts_as_failure();
+            return;
+        }
+        // The line of a file with subtests says only how its process ends.
+        let subtests = self.subtests.entry(key_of(&report.name)).or_default();
+        for attempt in attempts {
+            subtests.add(attempt);
+            let is_allowed =
+                |case: &TestCase| case.expectation.allows(outcome_once_listed(attempt));
+            ended.is_unexpected |= !attempt.case.as_ref().is_some_and(is_allowed);
         }
     }
 
@@ -189,8 +209,10 @@ impl Expectations {
     /// Says what was written, and what that means for the next run.
     fn result(&self, end: &RunEnd) -> String {
         let path = self.file.path().display();
-        let tests_with = |has: fn(&Ended) -> bool| {
-            let tests = self.tests.values().filter(|parts| parts.values().any(has));
+        let tests_with = |has: fn(&Ended) -> bool, has_below: fn(&EndedSubtests) -> bool| {
+            let tests = self.tests.iter().filter(|(name, parts)| {
+                parts.values().any(has) || self.subtests.get(*name).is_some_and(has_below)
+            });
             counted(tests.count(), "test")
         };
         let outlook = if self.is_overridden {
@@ -200,7 +222,7 @@ impl Expectations {
         };
         match self.old {
             OldList::Updated(_) => {
-                let tests = tests_with(|ended| ended.is_unexpected);
+                let tests = tests_with(|ended| ended.is_unexpected, EndedSubtests::has_surprises);
                 let taken_over = match self.taken_over.get() {
                     0 => String::new(),
                     count => format!(", and for {} of imported lists", counted(count, "test")),
@@ -212,7 +234,7 @@ impl Expectations {
             OldList::Replaced { .. } => {
                 format!(
                     "wrote {} to {path}; a new run with --expectations {path} {outlook}",
-                    tests_with(Ended::is_notable)
+                    tests_with(Ended::is_notable, EndedSubtests::has_failures)
                 )
             }
         }
@@ -268,6 +290,9 @@ impl Expectations {
                 .get(name)
                 .is_some_and(|test| has_other_mode(test, parts));
             lines.extend(lines_of(&listed_name(name, &halves), parts, has_other));
+        }
+        for (name, subtests) in &self.subtests {
+            lines.extend(subtests.new_lines(&written(name)));
         }
         lines
     }
@@ -356,11 +381,27 @@ impl Expectations {
             }
         }
         lines.extend(added.into_iter().map(String::into_bytes));
+        let lines = self.with_subtests_updated(lines);
         lines
+            .flat_map(|line| [line, b"\n".into()])
+            .flatten()
+            .collect()
+    }
+
+    /// Returns the lines of the known list, with the subtests that were not as expected.
+    fn with_subtests_updated(&self, lines: Vec<Vec<u8>>) -> impl Iterator<Item = Vec<u8>> {
+        let mut lines: Vec<Option<Vec<u8>>> = lines.into_iter().map(Some).collect();
+        let changed = self
+            .subtests
             .iter()
-            .flat_map(|line| [line.as_slice(), b"\n"])
-            .collect::<Vec<_>>()
-            .concat()
+            .filter(|(_, subtests)| subtests.has_surprises());
+        let found = (self.find)(&changed.clone().map(|(name, _)| name.clone()).collect());
+        for (name, subtests) in changed {
+            let numbers = found.get(name).map_or(&[][..], |test| &test.subtest_lines);
+            let added = subtests.update(&written(name), &mut lines, numbers);
+            lines.extend(added.into_iter().map(|line| Some(line.into_bytes())));
+        }
+        lines.into_iter().flatten()
     }
 }
 
@@ -374,7 +415,7 @@ fn changes(old: &[u8], new: &[u8]) -> String {
             .lines()
             .filter(|line| !other.contains(line) && name_in(line).is_some());
         for line in lines.by_ref().take(MAX_CHANGES) {
-            text.push_str(&format!("\n  {sign} {line}"));
+            text.push_str(&format!("\n  {sign} {}", untrusted_text(line, SHORT)));
         }
         if let more @ 1.. = lines.count() {
             text.push_str(&format!("\n  ... and {more} more {what}"));
@@ -385,6 +426,9 @@ fn changes(old: &[u8], new: &[u8]) -> String {
 
 /// Returns the outcome that an attempt would have if its test were in the list.
 fn outcome_once_listed(attempt: &TestReport) -> Outcome {
+    if let Some(subtests) = attempt.subtests() {
+        return subtests.process;
+    }
     match (&attempt.case, &attempt.output) {
         (Some(case), Some(output))
             if attempt.outcome == Outcome::Fail && is_doubtful_end(&case.judge, output.exit) =>

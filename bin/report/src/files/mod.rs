@@ -11,7 +11,9 @@ pub mod json;
 pub mod junit;
 mod merging;
 pub mod regenerate;
+mod subtest_lines;
 pub mod v8_logs;
+pub mod wptreport;
 
 use std::fs::{File, FileType};
 use std::io::{self, Write};

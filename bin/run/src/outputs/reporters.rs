@@ -7,6 +7,7 @@ use std::sync::Arc;
 use flotilla_history::KnownResults;
 use flotilla_messages::{Cases, EventKind, Reporter, RunEnd};
 use flotilla_os::{PathExt, ReadRoot};
+use flotilla_report::WptReport;
 use flotilla_report::record::Encoder;
 use flotilla_report::{
     CUTOFF, Commands, Completion, Conformance, Console, Context, Ending, Expectations, Explain,
@@ -213,6 +214,9 @@ impl<'a> Reporters<'a> {
         }
         if let Some(file) = self.file(paths.flakiness_results.as_ref()) {
             self.add(Stage::Document, Flakiness::new(file));
+        }
+        if let Some(file) = self.file(paths.wptreport.as_ref()) {
+            self.add(Stage::Document, WptReport::new(file));
         }
         if let Some(path) = &paths.ci_test_completion {
             let log = self.files.log(path, true);
@@ -443,6 +447,7 @@ pub fn discard_old(root: &ReadRoot, request: &Request) {
     let results = [
         &paths.json_report,
         &paths.flakiness_results,
+        &paths.wptreport,
         &paths.logfile,
         &paths.junit,
         &page,

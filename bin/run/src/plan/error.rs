@@ -85,8 +85,13 @@ pub enum PlanError {
     )]
     ListNamesTests(PathBuf),
     /// The tests have no scores.
-    #[error("--conformance works only for test262 on any engine, or in a checkout of Node.js")]
+    #[error(
+        "--conformance works only for test262 and WPT on any engine, or in a checkout of Node.js"
+    )]
     NoConformance,
+    /// The tests have scores of several kinds.
+    #[error("--conformance gives the score of one suite: name test262 or wpt")]
+    SeveralScores,
     /// The baseline is no build of these tests.
     #[error(transparent)]
     Baseline(#[from] BaselineError),
@@ -180,6 +185,7 @@ impl PlanError {
             }
             Self::Root(..)
             | Self::ListNamesTests(_)
+            | Self::SeveralScores
             | Self::Products(_)
             | Self::Filter(_)
             | Self::TestList(_)

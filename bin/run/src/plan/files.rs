@@ -144,6 +144,7 @@ impl RunFiles {
                 .test262
                 .iter()
                 .map(|checkout| checkout.join("test"))
+                .chain(subject.wpt.clone())
                 .collect(),
             test_root: test_root(subject),
             ..Self::default()

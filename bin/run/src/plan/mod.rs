@@ -267,6 +267,9 @@ impl Plan {
         if !request.outputs.files.conformance.is_empty() && self.products.scoring().is_none() {
             return Err(PlanError::NoConformance);
         }
+        if !request.outputs.files.conformance.is_empty() && self.products.has_several_scorings() {
+            return Err(PlanError::SeveralScores);
+        }
         self.products.check_engines()?;
         Ok(cases)
     }

@@ -157,6 +157,7 @@ fn options(request: &Request, root: &ReadRoot) -> Options {
         root: root.clone(),
         test_root: subject.test_root.clone(),
         test262: subject.test262.clone(),
+        wpt: subject.wpt.clone(),
         gtest: subject.gtest.clone(),
         outdir: builds.outdir.clone().unwrap_or_else(|| "out".into()),
         arch: builds.arch.clone(),

@@ -93,7 +93,7 @@ impl Request {
         words.extend(["runs", "report", "--open"].map(OsString::from));
         // A directory that is a tree only by these options is not found without them.
         let mut suites = self.given(|request| &request.subject, Subject::options);
-        suites.keep(&["test262", "gtest"]);
+        suites.keep(&["test262", "wpt", "gtest"]);
         let needs_root = self.subject.is_root_named || !suites.words(here).is_empty();
         words.extend(self.root_words(needs_root));
         words.extend(self.subject.options_of_sources().words(here));

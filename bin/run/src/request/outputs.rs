@@ -88,6 +88,8 @@ pub struct ReportPaths {
     pub ci_test_completion: Option<PathBuf>,
     /// The outcomes of all attempts, in Chromium's format.
     pub flakiness_results: Option<PathBuf>,
+    /// The results of the Web Platform Tests, in the format of wpt.fyi.
+    pub wptreport: Option<PathBuf>,
     /// The log of the starts and ends of attempts.
     pub log_test_schedule: Option<PathBuf>,
     /// The log of the system's memory.

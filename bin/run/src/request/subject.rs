@@ -33,6 +33,8 @@ pub struct Subject {
     pub test_root: Option<PathBuf>,
     /// A checkout of test262 that is a suite.
     pub test262: Option<PathBuf>,
+    /// A checkout of the Web Platform Tests that is a suite.
+    pub wpt: Option<PathBuf>,
     /// GoogleTest binaries that are suites.
     pub gtest: Vec<PathBuf>,
     /// The engine: a path, or [`BUILTIN`].
@@ -102,6 +104,7 @@ impl Subject {
             builds,
             test_root,
             test262,
+            wpt,
             gtest,
             shell,
             shell_name,
@@ -113,6 +116,7 @@ impl Subject {
         let mut list = builds.options();
         list.single("test-root", test_root.as_ref());
         list.single("test262", test262.as_ref());
+        list.single("wpt", wpt.as_ref());
         list.appending("gtest", gtest);
         match shell_name {
             Some(name) => list.single("shell", Some(name)),

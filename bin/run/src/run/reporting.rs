@@ -75,6 +75,7 @@ pub(super) fn report_context(
     let descriptions = plan.products.descriptions();
     let mut project = None;
     if subject.test262.is_some()
+        || subject.wpt.is_some()
         || descriptions
             .iter()
             .all(|build| build.has_only_custom_suites)
@@ -203,7 +204,7 @@ impl<'a> Reporting<'a> {
         let scoring = products.scoring()?;
         let lookup = Box::new(move |id| products.labels(id));
         Some(match scoring {
-            Scoring::ByModule => Scorer::by_module(lookup),
+            Scoring::ByModule | Scoring::BySubtest => Scorer::without_features(lookup, scoring),
             Scoring::ByFeature => Scorer::new(
                 lookup,
                 proposed_features(&self.plan.root, &self.request.subject),
@@ -226,6 +227,7 @@ impl<'a> Reporting<'a> {
             jobs: self.slots,
             rerun: self.rerun().map(Into::into),
             by_module: products.scoring() == Some(Scoring::ByModule),
+            by_subtest: products.scoring() == Some(Scoring::BySubtest),
             ..context.recorded_in(run_info(request, &plan.selectors))
         };
         // Each shard reruns its own failures.

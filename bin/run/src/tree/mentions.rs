@@ -17,7 +17,7 @@ pub fn in_command(case: &TestCase, root: &Path) -> BTreeSet<PathBuf> {
     let mut words: Vec<String> = named_files(case).cloned().collect();
     words.extend(case.relative_argv());
     words.extend(case.env.values().cloned());
-    if let Some(setup) = &case.setup {
+    for setup in case.preparing_commands() {
         words.extend(setup.args.iter().map(Arg::relative));
     }
     let mut paths = BTreeSet::new();

@@ -41,9 +41,14 @@ impl TreeRoot {
     pub fn new(request: &Request, home: Option<PathBuf>) -> io::Result<Self> {
         let subject = &request.subject;
         let path = subject.root.as_path();
-        // If the root is confined, the tree's own runner.toml can set none of these, except test262 below the root.
+        // If the root is confined, the tree's own runner.toml can set none of these, except test262 and wpt below the root.
         let mut given = Vec::new();
-        for dir in [&subject.test_root, &subject.shell_dir, &subject.test262] {
+        for dir in [
+            &subject.test_root,
+            &subject.shell_dir,
+            &subject.test262,
+            &subject.wpt,
+        ] {
             given.extend(dir.clone());
         }
         for list in [

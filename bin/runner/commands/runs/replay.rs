@@ -84,6 +84,9 @@ options! {
         /// Write the outcome of every attempt to this file, as JSON in Chromium's format 3.
         [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         flakiness_results: Option<PathBuf>,
+        /// Write the results of the Web Platform Tests to this file, as JSON in the format of wpt.fyi.
+        [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
+        wptreport: Option<PathBuf>,
         /// Write the start and end time of every attempt to this file.
         [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         log_test_schedule: Option<PathBuf>,
@@ -217,6 +220,7 @@ impl ReplayArgs {
             &self.write_expectations,
             &self.ci_test_completion,
             &self.flakiness_results,
+            &self.wptreport,
             &self.log_test_schedule,
         ]
         .into_iter()
@@ -253,6 +257,7 @@ impl ReplayArgs {
                 conformance: self.conformance.clone(),
                 ci_test_completion: self.ci_test_completion.clone(),
                 flakiness_results: self.flakiness_results.clone(),
+                wptreport: self.wptreport.clone(),
                 log_test_schedule: self.log_test_schedule.clone(),
                 ..ReportPaths::default()
             },

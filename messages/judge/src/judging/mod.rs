@@ -3,13 +3,14 @@
 use flotilla_messages::judge::{
     Checks, END_MARK, HARNESS_LOADED, HarnessReport, Judge, Judgement, NodeJudge, Stream,
 };
-use flotilla_messages::{Exit, Outcome, Output};
+use flotilla_messages::{Exit, Outcome, Output, Subtests};
 
 use crate::allocations::Allocations;
 use crate::checks::{self};
 use crate::golden::Golden;
 use crate::printed::{Printed, TooLong, Watcher, line_reader};
 use crate::regexes::RegexCache;
+use crate::subtests::{self, Records};
 use crate::test262::HostPatterns;
 use crate::text::quoted;
 use crate::{crash, exception, filecheck, grokdump, node, template, test262};
@@ -26,6 +27,8 @@ pub struct Judging<'a> {
     pub stdout: LongStream<'a>,
     /// Standard error.
     pub stderr: LongStream<'a>,
+    /// The results below the test, once it is judged, if its judge knows any. They belong into its output.
+    pub subtests: Option<Box<Subtests>>,
 }
 
 /// A stream that may be too long to be kept.
@@ -34,6 +37,8 @@ pub struct LongStream<'a> {
     expected: &'a [u8],
     stream: Stream,
     watcher: Option<Box<Watcher<'a>>>,
+    /// The records of subtests that have gone by.
+    records: Option<Box<Records>>,
 }
 
 impl LongStream<'_> {
@@ -45,6 +50,9 @@ impl LongStream<'_> {
         let watcher = self.watcher.get_or_insert_with(new);
         for piece in bytes.chunks(PIECE) {
             watcher.read(piece);
+        }
+        if self.stream == Stream::Stdout && matches!(self.judge, Judge::Subtests { .. }) {
+            self.records.get_or_insert_default().read(bytes);
         }
     }
 }
@@ -59,6 +67,7 @@ impl<'a> Judging<'a> {
             expected,
             stream,
             watcher: None,
+            records: None,
         };
         let stdout = long(Stream::Stdout);
         let stderr = long(Stream::Stderr);
@@ -69,6 +78,7 @@ impl<'a> Judging<'a> {
             allocations,
             stdout,
             stderr,
+            subtests: None,
         }
     }
 
@@ -84,7 +94,24 @@ impl<'a> Judging<'a> {
         }
         let judgement = self.judge_streams(output, &stdout, &stderr, regexes);
         // An output that cannot be judged fails even a test that must fail.
-        Some(judgement.unwrap_or_else(|too_long| because(Outcome::Fail, too_long.to_string())))
+        let judgement =
+            judgement.unwrap_or_else(|too_long| because(Outcome::Fail, too_long.to_string()));
+        Some(self.with_subtests(output, judgement))
+    }
+
+    /// Returns the judgement of a file by its subtests, if the judge knows any.
+    fn with_subtests(&mut self, output: &Output, of_process: Judgement) -> Judgement {
+        let Judge::Subtests { rules, process } = self.judge else {
+            return of_process;
+        };
+        let mut records = Records::default();
+        match self.stdout.records.take() {
+            Some(watched) => records = *watched,
+            None => records.read(output.stdout.parts().0),
+        }
+        let (judgement, results) = subtests::judge(records, rules, process, output, of_process);
+        self.subtests = results.map(Box::new);
+        judgement
     }
 
     fn judge_streams<'t>(
@@ -160,6 +187,9 @@ pub fn judge(judge: &Judge, output: &Output, expected: Option<&[u8]>) -> Judgeme
 
 /// Removes what was printed for the judge alone from an output that has been judged.
 pub fn remove_reports(judge: &Judge, output: &mut Output) {
+    if let Judge::Subtests { .. } = judge {
+        subtests::remove_records(&mut output.stdout);
+    }
     let Judge::Test262 {
         harness, marks_end, ..
     } = judge
@@ -256,8 +286,8 @@ fn failure<'t>(
             test262::failure(exit, stdout, stderr, completion, negative, host, *harness)
         }
         Judge::Node(node) => node::failure(node, output, stdout, expected),
-        // Judged with the outputs of other runs.
-        Judge::Allocations { .. } => Ok(None),
+        // These are judged afterwards: by the subtests, and with the outputs of other runs.
+        Judge::Subtests { .. } | Judge::Allocations { .. } => Ok(None),
     }
 }
 

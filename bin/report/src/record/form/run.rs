@@ -110,6 +110,8 @@ forms! {
         proposed_features: Option<Vec<String>>,
         /// Whether tests are labelled with the modules of Node.js.
         by_module: bool,
+        /// Whether the score counts subtests, as for the Web Platform Tests.
+        by_subtest: bool,
         /// Whether `runner runs import` has made this record.
         imported: bool,
         /// If `runner runs merge` has made it, the number of its parts. The other fields are those of the first one.

@@ -9,6 +9,7 @@ use flotilla_messages::{
     Program, Recipe, RunningTest, SourceExcerpt, Stacks, TestCase, TestName, TestReport, Times,
     Warmth, Why,
 };
+use flotilla_messages::{Subtest, SubtestStatus, Subtests};
 
 use super::{
     TestForm, TestKey, Word, bounded, each, micros, nanos, os_string, outcome_of, outcome_word,
@@ -356,6 +357,8 @@ forms! {
         warm: bool,
         /// Whether the test ended as expected in a warm engine, but not in this process.
         refutes_warm: bool,
+        /// The results below the test, if its suite has any.
+        subtests: Option<SubtestsForm>,
         /// The source around the line that the reason of an unexpected failure names.
         source: Option<SourceForm>,
         /// Where it crashed or hung (`--stacks`).
@@ -363,6 +366,30 @@ forms! {
         /// How the failure compares with `--baseline`: `new`, `already_failing`, `excused` (by `--baseline-ok`),
         /// `flaky`, or why it was not compared: `not_started`, `unknown` or `unaccepted`.
         baseline: Option<Word>,
+    }
+
+    /// The subtests of a file of the Web Platform Tests.
+    struct SubtestsForm {
+        /// The subtests in the order of their ends, and last the harness, unless the process crashed or timed out.
+        results: Vec<SubtestForm>,
+        /// The outcome of the process alone: `pass`, `crash` or `timeout`.
+        process: Word,
+    } optional {
+        /// The subtests that a list expects to fail and that did not end, as the list has them.
+        missing: Vec<String>,
+    }
+
+    /// The result of a subtest, or of the harness.
+    struct SubtestForm {
+        /// `PASS`, `FAIL`, `TIMEOUT`, `NOTRUN` or `PRECONDITION_FAILED`; of the harness also `ERROR`, `INCOMPLETE` or `EMPTY`.
+        status: String,
+        /// Whether the lists allow this status.
+        as_expected: bool,
+    } optional {
+        /// The name. The harness has none.
+        name: Option<String>,
+        /// Why it did not pass.
+        message: String,
     }
 
     /// Some lines of a source file.
@@ -512,6 +539,7 @@ impl From<Output> for ProcessForm {
             started,
             cached,
             warmth,
+            subtests,
             diagnosis,
         } = output;
         let Diagnosis {
@@ -540,6 +568,7 @@ impl From<Output> for ProcessForm {
             cached,
             warm: warmth == Some(Warmth::Warm),
             refutes_warm: warmth == Some(Warmth::Refuted),
+            subtests: subtests.map(|subtests| (*subtests).into()),
             source: source.map(Into::into),
             stacks: stacks.map(Into::into),
             baseline: baseline.map(|it| it.word().into()),
@@ -576,8 +605,41 @@ impl From<ProcessForm> for Output {
                 (_, true) => Some(Warmth::Refuted),
                 _ => None,
             },
+            subtests: form.subtests.map(|subtests| Box::new(subtests.into())),
             started: form.started_us.map(time_of),
             diagnosis: (diagnosis != Diagnosis::default()).then(|| Box::new(diagnosis)),
+        }
+    }
+}
+
+impl From<Subtests> for SubtestsForm {
+    fn from(subtests: Subtests) -> Self {
+        let form = |subtest: Subtest| SubtestForm {
+            status: subtest.status.to_string(),
+            as_expected: subtest.as_expected,
+            name: subtest.name,
+            message: subtest.message,
+        };
+        Self {
+            results: subtests.results.into_iter().map(form).collect(),
+            process: outcome_word(subtests.process),
+            missing: subtests.missing,
+        }
+    }
+}
+
+impl From<SubtestsForm> for Subtests {
+    fn from(form: SubtestsForm) -> Self {
+        let subtest = |form: SubtestForm| Subtest {
+            name: form.name,
+            status: SubtestStatus::named(&form.status).unwrap_or(SubtestStatus::Fail),
+            message: form.message,
+            as_expected: form.as_expected,
+        };
+        Self {
+            results: form.results.into_iter().map(subtest).collect(),
+            missing: form.missing,
+            process: outcome_of(&form.process),
         }
     }
 }
@@ -691,6 +753,7 @@ impl From<TestCase> for CaseForm {
             setup: _,
             process: _,
             warm: _,
+            service: _,
             reason_patterns: _,
             earlier_attempts: _,
             serial,
@@ -865,6 +928,7 @@ impl CaseForm {
             serial: self.serial,
             marked_flaky: self.marked_flaky.then_some(MarkedFlaky { excused }),
             warm: None,
+            service: None,
             reason_patterns: Vec::new(),
             earlier_attempts: 0,
         }

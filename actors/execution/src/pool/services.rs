@@ -1,0 +1,264 @@
+//! Starts each [`Service`] before the first test that needs it, and ends it with the pool.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use flotilla_messages::service::Ports;
+use flotilla_messages::{Arg, LeaseId, Service, SetupCommand, shell_words};
+use flotilla_os::WriteRoot;
+use flotilla_os::process::{
+    Launch, Launcher, Limits, ProcessError, StopStage, StopSwitch, Worker, scratch,
+};
+
+use super::prerequisites::last_words;
+
+/// The time between two looks at the ports of a service that starts.
+const LOOK: Duration = Duration::from_millis(10);
+/// The time that a port has to answer.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How often a service is started if it ends before it is ready. Another program may have taken a port since it was chosen.
+const MAX_STARTS: usize = 3;
+/// The limits of a service's process. Its last words explain its end.
+const LIMITS: Limits = Limits {
+    timeout: Duration::MAX,
+    grace: None,
+    abort: false,
+    cap: 16 << 10,
+};
+/// The lease in the marker of a service's processes. No test has it.
+pub(super) const LEASE: LeaseId = LeaseId(u64::MAX);
+
+/// Why the tests of a service have no verdict on this machine.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("the service `{command}` {why}")]
+pub struct ServiceError {
+    command: String,
+    why: String,
+}
+
+impl ServiceError {
+    fn new(service: &Service, why: String) -> Self {
+        let words = shell_words::words(service.command.relative_argv());
+        Self {
+            command: String::from_utf8_lossy(&words).into_owned(),
+            why,
+        }
+    }
+}
+
+/// What a service needs of its pool.
+pub(super) struct ServicePlace {
+    /// The directory and environment of the command.
+    pub launcher: Launcher,
+    /// The built-in shell's command.
+    pub builtin: Vec<std::ffi::OsString>,
+    /// The marker of its processes.
+    pub marker: String,
+    /// The pool's directory, for the file of the service.
+    pub scratch: PathBuf,
+}
+
+/// A service's process. It is killed when this is dropped.
+struct Server {
+    ports: Ports,
+    switch: Arc<StopSwitch>,
+    /// The thread that supervises the process. It returns how that has ended.
+    thread: Option<JoinHandle<String>>,
+}
+
+impl Server {
+    /// Starts the process on free ports.
+    fn spawn(service: &Service, place: &ServicePlace) -> io::Result<Self> {
+        let ports = free_ports(service.ports)?;
+        let mut command = ports.told_command(&service.command);
+        if let Some(text) = &service.file {
+            let file = write_file(text.clone(), &ports, place)?;
+            for arg in command.args.iter_mut().filter(|arg| **arg == Arg::Compiled) {
+                *arg = Arg::Text(file.to_string_lossy().into_owned());
+            }
+        }
+        let switch = Arc::new(StopSwitch::new()?);
+        let worker = Worker::new()?.unviewed();
+        let launcher = place.launcher.clone();
+        let argv = command.argv(launcher.root(), &place.builtin);
+        let marker = place.marker.clone();
+        let stop = Arc::clone(&switch);
+        let supervise = move || {
+            let SetupCommand { env, unset_env, .. } = &command;
+            let launch = Launch::plain(&argv, env, unset_env, &marker);
+            run_to_end(worker, &launcher, launch, &stop)
+                .unwrap_or_else(|error| format!("cannot run: {error}"))
+        };
+        let thread = thread::Builder::new()
+            .name("service".into())
+            .spawn(supervise)?;
+        Ok(Self {
+            ports,
+            switch,
+            thread: Some(thread),
+        })
+    }
+
+    fn has_ended(&self) -> bool {
+        self.thread.as_ref().is_none_or(JoinHandle::is_finished)
+    }
+
+    /// Whether the process runs, and all ports answer.
+    fn answers(&self) -> bool {
+        let answers = |port: &u16| {
+            let address = SocketAddr::from((Ipv4Addr::LOCALHOST, *port));
+            TcpStream::connect_timeout(&address, CONNECT_TIMEOUT).is_ok()
+        };
+        self.ports.0.iter().all(answers) && !self.has_ended()
+    }
+
+    /// Kills the process if it still runs. Returns how it has ended.
+    fn end(&mut self) -> String {
+        self.switch.stop(StopStage::Kill);
+        let ended = self.thread.take().and_then(|thread| thread.join().ok());
+        ended.unwrap_or_default()
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        self.end();
+    }
+}
+
+/// Runs a service's process. Returns how it has ended, with its last words.
+fn run_to_end(
+    mut worker: Worker,
+    launcher: &Launcher,
+    launch: Launch<'_>,
+    switch: &StopSwitch,
+) -> Result<String, ProcessError> {
+    let ended = worker.run_plain(launcher, launch, LIMITS, switch)?;
+    let how = if ended.stopped {
+        "was killed".to_owned()
+    } else {
+        format!("ended with {}", ended.output.exit)
+    };
+    Ok(how + &last_words(&ended.output))
+}
+
+/// Returns ports on loopback that were free a moment ago.
+fn free_ports(count: usize) -> io::Result<Ports> {
+    // All are held until the last one is chosen, so that they differ.
+    let mut listeners = Vec::new();
+    let mut ports = Vec::new();
+    for _ in 0..count.min(Service::MAX_PORTS) {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+        ports.push(listener.local_addr()?.port());
+        listeners.push(listener);
+    }
+    Ok(Ports(ports))
+}
+
+/// Writes the file of a service, and returns its path.
+fn write_file(mut text: String, ports: &Ports, place: &ServicePlace) -> io::Result<PathBuf> {
+    ports.fill(&mut text);
+    scratch::make(&place.scratch)?;
+    let name = format!("service-{}", ports.0.first().unwrap_or(&0));
+    WriteRoot::open(&place.scratch)?.replace(name.as_ref(), text.as_bytes())?;
+    Ok(place.scratch.join(name))
+}
+
+/// Starts a service, and waits until it is ready. Returns `None` if `switch` is raised meanwhile.
+fn start(
+    service: &Service,
+    place: &ServicePlace,
+    switch: &StopSwitch,
+) -> Option<Result<Server, String>> {
+    let timeout = service.command.timeout;
+    let mut how = String::new();
+    for _ in 0..MAX_STARTS {
+        let mut server = match Server::spawn(service, place) {
+            Ok(server) => server,
+            Err(error) => return Some(Err(format!("cannot start on loopback: {error}"))),
+        };
+        let begun = Instant::now();
+        while !server.has_ended() {
+            if server.answers() {
+                return Some(Ok(server));
+            }
+            if switch.is_raised() {
+                return None;
+            }
+            if begun.elapsed() > timeout {
+                let seconds = timeout.as_secs_f64();
+                let how = server.end();
+                return Some(Err(format!(
+                    "did not answer on its ports within {seconds} s, and {how}"
+                )));
+            }
+            thread::sleep(LOOK);
+        }
+        how = server.end();
+    }
+    Some(Err(how))
+}
+
+/// A service that runs, or why it does not; `None` before its first start has come to either.
+type ServiceState = Option<Result<Server, String>>;
+
+/// The services of a pool's tests. One that has failed is not started again: its tests might find another state there.
+#[derive(Default)]
+pub(super) struct Services {
+    states: Mutex<BTreeMap<Service, Arc<Mutex<ServiceState>>>>,
+}
+
+impl Services {
+    /// Returns the ports of a service, which is started if need be. Blocks while another thread starts it. Returns `None`
+    /// if `switch` is raised meanwhile.
+    pub(super) fn ports(
+        &self,
+        service: &Service,
+        place: impl FnOnce() -> ServicePlace,
+        switch: &StopSwitch,
+    ) -> Option<Result<Ports, ServiceError>> {
+        let state = self.state_of(service);
+        let mut state = lock(&state);
+        if state.is_none() {
+            *state = start(service, &place(), switch);
+        }
+        Some(match state.as_ref()? {
+            Ok(server) => Ok(server.ports.clone()),
+            Err(why) => Err(ServiceError::new(service, why.clone())),
+        })
+    }
+
+    /// Checks that a service still answers, so that the test which has just ended could rely on it.
+    pub(super) fn check(&self, service: &Service) -> Result<(), ServiceError> {
+        let state = self.state_of(service);
+        let mut state = lock(&state);
+        if let Some(Ok(server)) = &mut *state
+            && !server.answers()
+        {
+            *state = Some(Err(format!("stopped answering, and {}", server.end())));
+        }
+        match &*state {
+            Some(Ok(_)) => Ok(()),
+            Some(Err(why)) => Err(ServiceError::new(service, why.clone())),
+            None => Err(ServiceError::new(service, "was ended".into())),
+        }
+    }
+
+    /// Kills all services.
+    pub(super) fn end(&self) {
+        lock(&self.states).clear();
+    }
+
+    fn state_of(&self, service: &Service) -> Arc<Mutex<ServiceState>> {
+        Arc::clone(lock(&self.states).entry(service.clone()).or_default())
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

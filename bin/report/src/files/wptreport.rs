@@ -1,0 +1,109 @@
+//! `--wptreport`: the results of the Web Platform Tests in the format of wpt.fyi (`wptrunner`'s `formatters/wptreport.py`).
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use flotilla_messages::{Event, EventKind, Outcome, Reporter, SubtestStatus, Subtests, TestReport};
+use flotilla_suites::WPT;
+use serde_json::{Value, json};
+
+use super::ReportFile;
+
+/// A reporter that collects the results, and writes them at the run's end.
+pub struct WptReport {
+    file: ReportFile,
+    begun: SystemTime,
+    /// The name of the runtime's program.
+    product: String,
+    /// The result of each file, by its URL.
+    results: BTreeMap<String, Value>,
+}
+
+impl WptReport {
+    /// Creates a reporter that writes to `file`.
+    pub fn new(file: ReportFile) -> Self {
+        Self {
+            file,
+            begun: UNIX_EPOCH,
+            product: String::new(),
+            results: BTreeMap::new(),
+        }
+    }
+
+    fn note(&mut self, report: &TestReport) {
+        let results = report.subtests().into_iter().flat_map(Subtests::named);
+        let subtests = results.map(|subtest| {
+            let message = Some(&subtest.message).filter(|message| !message.is_empty());
+            json!({"name": subtest.name, "status": subtest.status.as_str(), "message": message})
+        });
+        let url = url_of(&report.name.name);
+        let (status, message) = status_of(report);
+        let result = json!({
+            "test": url,
+            "status": status,
+            "message": message.filter(|message| !message.is_empty()),
+            "duration": report.duration().as_millis(),
+            "subtests": Vec::from_iter(subtests),
+        });
+        self.results.insert(url, result);
+    }
+}
+
+/// Returns the URL by which WPT knows a test: `/url/a.any.html?1-10`.
+fn url_of(name: &str) -> String {
+    let (stem, variant) = name.split_at(name.find(['?', '#']).unwrap_or(name.len()));
+    format!("/{stem}.html{variant}")
+}
+
+/// Returns the status of a whole file, with its message.
+fn status_of(report: &TestReport) -> (&'static str, Option<&String>) {
+    let Some(subtests) = report.subtests() else {
+        let is_skipped = report.outcome == Outcome::Skip;
+        return (
+            if is_skipped { "SKIP" } else { "ERROR" },
+            report.why.as_ref(),
+        );
+    };
+    let Some(harness) = subtests.harness() else {
+        return (subtests.process.as_str(), None);
+    };
+    let status = match harness.status {
+        SubtestStatus::Pass => "OK",
+        SubtestStatus::Timeout | SubtestStatus::PreconditionFailed => harness.status.as_str(),
+        _ => "ERROR",
+    };
+    (status, Some(&harness.message))
+}
+
+fn millis(time: SystemTime) -> u128 {
+    time.duration_since(UNIX_EPOCH)
+        .unwrap_or_default()
+        .as_millis()
+}
+
+impl Reporter for WptReport {
+    fn event(&mut self, event: &Event) {
+        match &event.kind {
+            EventKind::RunStarted(header) => {
+                self.begun = event.at;
+                let engine = header.builds.first().map(|build| Path::new(&build.engine));
+                let name = engine.and_then(Path::file_stem).unwrap_or_default();
+                self.product = name.display().to_string();
+            }
+            EventKind::Finished(report) if report.name.suite == WPT => self.note(report),
+            EventKind::RunFinished(end) => {
+                let document = json!({
+                    "time_start": millis(self.begun),
+                    "time_end": millis(event.at),
+                    "run_info": {"product": self.product, "incomplete": end.conclusion().incomplete_because()},
+                    "results": Vec::from_iter(self.results.values()),
+                });
+                if let Err(error) = self.file.write(format!("{document}\n").as_bytes()) {
+                    notice!("runner: {error}");
+                }
+            }
+            _ => {}
+        }
+    }
+}

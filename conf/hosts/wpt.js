@@ -1,0 +1,203 @@
+// The driver of the Web Platform Tests. `host` has the functions of the section [wpt] of a host, and `plan` describes one test:
+// see docs/reference/wpt.md. A test may replace any built-in, so all that is needed after its start is saved before.
+(function (host, plan) {
+  "use strict";
+  var scope = globalThis;
+  var runtime = scope.process || {};
+  var codeAt = Function.prototype.call.bind(String.prototype.charCodeAt);
+  var toText = String;
+  var setTimer = scope.setTimeout;
+  var write = host.write || (scope.console && console.log ? console.log.bind(console) : print);
+  var exit = host.exit || (runtime.exit ? runtime.exit.bind(runtime) : scope.quit);
+  var define = function (name, value) {
+    Object.defineProperty(scope, name, { value: value, writable: true, configurable: true });
+  };
+
+  // Runs scripts in order, as a page does. Without the host's help they are joined, so that they share their constants.
+  function evaluate(scripts, onError) {
+    var joined = { path: "", text: ";" + scripts.map(function (script) { return script.text; }).join("\n;") };
+    var all = host.evalScript ? scripts : [joined];
+    for (var i = 0; i < all.length; i++) {
+      try {
+        if (host.evalScript) host.evalScript(all[i].text, plan.root + all[i].path);
+        else (0, eval)(all[i].text);
+      } catch (error) {
+        onError(error);
+      }
+    }
+  }
+
+  if (plan.trial) {
+    evaluate([{ path: "", text: "var trial = 1;" }], function (error) { throw error; });
+    if (scope.trial === 1) write(plan.trial);
+    return;
+  }
+
+  // Records, as messages/judge/src/subtests/records.rs reads them.
+  var mark = "@" + Math.random().toString(36).slice(2) + Math.random().toString(36).slice(2);
+  var SUBTEST = ["PASS", "FAIL", "TIMEOUT", "NOTRUN", "PRECONDITION_FAILED"];
+  var HARNESS = ["PASS", "ERROR", "TIMEOUT", "PRECONDITION_FAILED"];
+  var DIGITS = "0123456789abcdef";
+  var isComplete = false;
+
+  function hex(code) {
+    return (code > 15 ? hex(code >> 4) : "") + DIGITS[code & 15];
+  }
+
+  // Returns a text in quotes, in ASCII. A lone surrogate is written as testharness.js writes it.
+  function quoted(value, maxLength) {
+    var text = value === null || value === undefined ? "" : toText(value);
+    var result = '"';
+    for (var i = 0; i < text.length && i < maxLength; i++) {
+      var code = codeAt(text, i);
+      if (code >> 10 === 0x36 && codeAt(text, i + 1) >> 10 === 0x37) code = 0x10000 + ((code & 1023) << 10) + (codeAt(text, ++i) & 1023);
+      // The console of some runtimes takes % for a format.
+      if (code >= 32 && code < 127 && text[i] !== '"' && text[i] !== "\\" && text[i] !== "%") result += text[i];
+      else result += code >> 11 === 0x1b ? "U+" + hex(code) : "\\u{" + hex(code) + "}";
+    }
+    return result + (i < text.length ? '..."' : '"');
+  }
+
+  function finish(record) {
+    if (isComplete) return;
+    isComplete = true;
+    write(mark + "\t" + record);
+    if (exit) exit(0);
+  }
+
+  function finishHarness(status, message) {
+    finish("harness\t" + status + "\t" + quoted(message, 1000));
+  }
+
+  // A runtime ends when it has nothing to wait for, although a timer of the test may be due. A page would stay.
+  function stay() {
+    if (!isComplete && setTimer) setTimer(stay, 100);
+  }
+
+  // The global object of a page, as far as tests look at it.
+  var parts = /^((\w+:)\/\/(([^:/]*):?(\d*)))([^?#]*)([^#]*)(.*)$/.exec(plan.url);
+  var page = {
+    href: plan.url, origin: parts[1], protocol: parts[2], host: parts[3], hostname: parts[4], port: parts[5],
+    pathname: parts[6], search: parts[7], hash: parts[8], toString: function () { return plan.url; },
+  };
+  if (!scope.self) define("self", scope);
+  if (!scope.location) define("location", page);
+  // idlharness.js asks which kind of global object this is.
+  if (!scope.Window) define("Window", Object.getPrototypeOf(scope).constructor);
+  if (plan.title) define("META_TITLE", plan.title);
+  define("GLOBAL", {
+    isWindow: function () { return plan.scope === "window"; },
+    isWorker: function () { return plan.scope === "worker"; },
+    isShadowRealm: function () { return false; },
+  });
+  if (host.locate) host.locate(plan.url);
+
+  // Returns the path of a URL below the page's origin, or null. The runtime's own URL may be what is being tested.
+  function pathOf(url) {
+    var path = url.indexOf(page.origin + "/") === 0 ? url.slice(page.origin.length) : url;
+    if (/^([a-z][a-z\d+.-]*:|\/\/)/i.test(path)) return null;
+    if (path[0] !== "/") path = page.pathname.replace(/[^/]*$/, "") + path;
+    var kept = [];
+    path.split("/").forEach(function (name) {
+      if (name === "..") kept.pop();
+      else if (name !== ".") kept.push(name);
+    });
+    return kept.join("/").replace(/^\/?/, "/");
+  }
+
+  // Returns the bytes of a file of the checkout, or null.
+  function read(path) {
+    if (!host.read) finish("skip\t" + quoted("the host cannot read the files that a test fetches", 100));
+    try {
+      return host.read(plan.root + decodeURIComponent(path.replace(/[?#].*/, "")));
+    } catch (error) {
+      return null;
+    }
+  }
+
+  function decode(bytes) {
+    if (scope.TextDecoder) return new TextDecoder().decode(bytes);
+    return decodeURIComponent(Array.from(bytes, function (byte) { return "%" + DIGITS[byte >> 4] + DIGITS[byte & 15]; }).join(""));
+  }
+
+  var TYPES = { json: "application/json", js: "text/javascript", wasm: "application/wasm", html: "text/html" };
+
+  function responseOf(path) {
+    var bytes = read(path);
+    var headers = { "Content-Type": TYPES[path.replace(/[?#].*/, "").split(".").pop()] || "text/plain" };
+    if (scope.Response) return new Response(bytes, { status: bytes ? 200 : 404, headers: headers });
+    return {
+      ok: bytes !== null,
+      text: function () { return Promise.resolve(decode(bytes)); },
+      json: function () { return Promise.resolve(JSON.parse(decode(bytes))); },
+      arrayBuffer: function () { return Promise.resolve(new Uint8Array(bytes).buffer); },
+    };
+  }
+
+  // Relative URLs lead to the server, or else straight to the files of the checkout.
+  var ownFetch = scope.fetch;
+  if (!(plan.hasServer && (host.locate || !ownFetch))) {
+    scope.fetch = function fetch(resource) {
+      var path = typeof resource === "string" || (scope.URL && resource instanceof URL) ? pathOf(toText(resource)) : null;
+      if (path === null) return ownFetch.apply(scope, arguments);
+      if (plan.hasServer) return ownFetch(page.origin + path, arguments[1]);
+      return new Promise(function (resolve) { resolve(responseOf(path)); });
+    };
+  }
+  if (plan.scope === "worker" && !scope.importScripts) {
+    define("importScripts", function () {
+      var paths = Array.from(arguments, pathOf).filter(function (path) { return path !== plan.harness.path; });
+      evaluate(paths.map(function (path) { return { path: path, text: decode(read(path)) }; }), function (error) { throw error; });
+    });
+  }
+
+  // Loads testharness.js. Returns its listeners for errors, which then work the same on every runtime.
+  function loadHarness() {
+    var listeners = {};
+    var own = Object.getOwnPropertyDescriptor(scope, "addEventListener");
+    define("addEventListener", function (type, listener) { listeners[type] = listener; });
+    evaluate([plan.harness], function (error) { finishHarness("ERROR", "testharness.js does not load: " + error); });
+    delete scope.addEventListener;
+    if (own) Object.defineProperty(scope, "addEventListener", own);
+    return listeners;
+  }
+
+  function listenForErrors(onError, onRejection) {
+    if (runtime.on) {
+      runtime.on("uncaughtException", onError);
+      runtime.on("unhandledRejection", onRejection);
+    } else if (scope.addEventListener) {
+      addEventListener("error", function (event) { event.preventDefault(); onError(event.error); });
+      addEventListener("unhandledrejection", function (event) { event.preventDefault(); onRejection(event.reason); });
+    }
+  }
+
+  // The harness takes the page for loaded at the next promise job, so all of this must happen in one go.
+  function start() {
+    var listeners = loadHarness();
+    if (isComplete) return;
+    add_result_callback(function (test) {
+      write(mark + "\tsubtest\t" + SUBTEST[test.status] + "\t" + quoted(test.name, 10000) + "\t" + quoted(test.message, 1000));
+    });
+    add_completion_callback(function (_, harness) { finishHarness(HARNESS[harness.status], harness.message); });
+    var onError = function (error) { listeners.error({ message: toText(error), error: error }); };
+    listenForErrors(onError, function (reason) { listeners.unhandledrejection({ reason: reason }); });
+    stay();
+    evaluate(plan.scripts, onError);
+  }
+
+  // The server fills in the templates of some scripts.
+  function fetchScript(script) {
+    return ownFetch(page.origin + script.served).then(function (response) {
+      if (!response.ok) throw new Error("the server answers " + script.served + " with " + response.status);
+      return response.text();
+    }).then(function (text) { script.text = text; });
+  }
+
+  write("Flotilla:Subtests:" + mark);
+  var served = plan.scripts.filter(function (script) { return script.served; });
+  if (plan.problem) finishHarness("ERROR", plan.problem);
+  else if (served.length === 0) start();
+  else Promise.resolve().then(function () { return Promise.all(served.map(fetchScript)); })
+    .then(start, function (error) { finishHarness("ERROR", error); });
+})

@@ -1,0 +1,193 @@
+//! Reads the records that conf/hosts/wpt.js prints among the output of a test.
+//!
+//! The first line of the driver is [`BEGIN`] and a random mark, which the test cannot know. Each record is that mark and
+//! fields with tabs between them, up to the end of a line. Texts are in [quotes](flotilla_messages::name::quote).
+
+use std::collections::{HashMap, HashSet};
+
+use flotilla_messages::name::unquote;
+use flotilla_messages::{Captured, Subtest, SubtestStatus};
+use memchr::memmem;
+
+/// What comes before the mark in the first line of the driver.
+const BEGIN: &[u8] = b"Flotilla:Subtests:";
+/// The most bytes of a line that are held. The driver shortens its texts so that a record is far smaller.
+const MAX_LINE: usize = 1 << 20;
+/// The most subtests of one file.
+const MAX_SUBTESTS: usize = 250_000;
+/// The most bytes in the names of all subtests of one file.
+const MAX_NAME_BYTES: usize = 16 << 20;
+/// The most bytes in their messages. Further subtests lose theirs.
+const MAX_MESSAGE_BYTES: usize = 1 << 20;
+
+/// The records of one process. All results count as expected so far.
+#[derive(Debug, Default)]
+pub struct Records {
+    /// The subtests, in the order of their ends.
+    pub subtests: Vec<Subtest>,
+    /// The status and the message of the harness, if it has completed.
+    pub harness: Option<(SubtestStatus, String)>,
+    /// Why the driver has given up on the test, if it has.
+    pub skipped: Option<String>,
+    /// Whether there were more subtests than can be kept.
+    pub is_overfull: bool,
+    /// The mark; empty before the driver's first line.
+    mark: Vec<u8>,
+    /// The end of the line that has not ended yet.
+    begun: Vec<u8>,
+    names: HashSet<String>,
+    /// The number that the latest duplicate of each name has got.
+    duplicates: HashMap<String, u32>,
+    name_bytes: usize,
+    message_bytes: usize,
+}
+
+impl Records {
+    /// Takes the next bytes of standard output.
+    pub fn read(&mut self, bytes: &[u8]) {
+        for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
+            // A record ends its line, so of a long line only the end matters.
+            if self.begun.len() > 2 * MAX_LINE {
+                self.begun.drain(..self.begun.len() - MAX_LINE);
+            }
+            self.begun.extend_from_slice(piece);
+            if piece.ends_with(b"\n") {
+                let line = std::mem::take(&mut self.begun);
+                self.read_line(line.trim_ascii_end());
+            }
+        }
+    }
+
+    fn read_line(&mut self, line: &[u8]) {
+        if self.mark.is_empty() {
+            self.mark = mark_in(line).unwrap_or_default().to_vec();
+        } else if let Some(at) = memmem::find(line, &self.mark)
+            && self.harness.is_none()
+        {
+            let fields = String::from_utf8_lossy(&line[at + self.mark.len()..]);
+            // Another thread may have printed into the middle of the record. Its subtest must not vanish unnoticed.
+            if self.read_record(&fields).is_none() {
+                let message = "the output has a damaged record of a subtest".into();
+                self.harness = Some((SubtestStatus::Error, message));
+            }
+        }
+    }
+
+    /// Returns `None` if the fields are malformed.
+    fn read_record(&mut self, fields: &str) -> Option<()> {
+        let text = |field: &str| Some(unquote(field)?.ok()?.0);
+        match fields.split('\t').collect::<Vec<_>>()[..] {
+            ["", "subtest", status, name, message] => {
+                self.add(SubtestStatus::named(status)?, text(name)?, text(message)?);
+            }
+            ["", "harness", status, message] => {
+                self.harness = Some((SubtestStatus::named(status)?, text(message)?));
+            }
+            ["", "skip", reason] => self.skipped = Some(text(reason)?),
+            _ => return None,
+        }
+        Some(())
+    }
+
+    fn add(&mut self, status: SubtestStatus, name: String, mut message: String) {
+        self.name_bytes += name.len();
+        self.is_overfull |= self.subtests.len() >= MAX_SUBTESTS || self.name_bytes > MAX_NAME_BYTES;
+        if self.is_overfull {
+            return;
+        }
+        self.message_bytes += message.len();
+        if self.message_bytes > MAX_MESSAGE_BYTES {
+            message = String::new();
+        }
+        let name = Some(self.unique(name));
+        self.subtests.push(Subtest {
+            name,
+            status,
+            message,
+            as_expected: true,
+        });
+    }
+
+    /// Numbers the duplicates of a name, so that a list can tell them apart: `name (2)`.
+    fn unique(&mut self, name: String) -> String {
+        let mut unique = name.clone();
+        while !self.names.insert(unique.clone()) {
+            let number = self.duplicates.entry(name.clone()).or_insert(1);
+            *number += 1;
+            unique = format!("{name} ({number})");
+        }
+        unique
+    }
+}
+
+/// Returns the mark of the driver's first line.
+fn mark_in(line: &[u8]) -> Option<&[u8]> {
+    let at = memmem::find(line, BEGIN)?;
+    Some(&line[at + BEGIN.len()..]).filter(|mark| !mark.is_empty())
+}
+
+/// Removes the records from an output, since they are not the test's own words.
+pub fn remove(stdout: &mut Captured) {
+    let (head, tail) = stdout.parts();
+    let mut lines = head.split(|byte| *byte == b'\n');
+    let Some(mark) = lines.find_map(|line| mark_in(line.trim_ascii_end())) else {
+        return;
+    };
+    let own_words = |part: &[u8]| {
+        let mut kept = Vec::new();
+        for line in part.split_inclusive(|byte| *byte == b'\n') {
+            let before = memmem::find(line, mark).map_or(line, |at| &line[..at]);
+            kept.extend_from_slice(before.strip_suffix(BEGIN).unwrap_or(before));
+        }
+        kept
+    };
+    let [head, tail] = [head, tail].map(own_words);
+    *stdout = Captured {
+        total: stdout.cut() + (head.len() + tail.len()) as u64,
+        tail: tail.len(),
+        bytes: [head, tail].concat(),
+    };
+}
+
+#[cfg(test)]
+mod tests {
+    use flotilla_messages::name::quote;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn names(records: &Records) -> Vec<&str> {
+        let names = records
+            .subtests
+            .iter()
+            .map(|subtest| subtest.name.as_deref());
+        names.flatten().collect()
+    }
+
+    proptest! {
+        #[test]
+        fn a_name_survives_in_pieces_of_any_size(name: String, size in 1..40_usize) {
+            let text = format!("Flotilla:Subtests:@7\nown words@7\tsubtest\tFAIL\t{}\t\"why\"\n", quote(&name));
+            let mut records = Records::default();
+            text.as_bytes().chunks(size).for_each(|piece| records.read(piece));
+            prop_assert_eq!(names(&records), [&name]);
+
+            let mut stdout = Captured::whole(text.as_bytes());
+            remove(&mut stdout);
+            prop_assert_eq!(stdout, Captured::whole(b"own words"));
+        }
+    }
+
+    #[test]
+    fn duplicates_are_numbered_and_only_the_first_mark_counts() {
+        let mut records = Records::default();
+        records.read(b"Flotilla:Subtests:@7\nFlotilla:Subtests:@8\n@8\tharness\tPASS\t\"\"\n");
+        for name in ["a", "a (2)", "a", "a"] {
+            records.read(format!("@7\tsubtest\tPASS\t\"{name}\"\t\"\"\n").as_bytes());
+        }
+        assert_eq!(names(&records), ["a", "a (2)", "a (3)", "a (4)"]);
+        assert_eq!(records.harness, None);
+        records.read(b"@7\tsubtest\tFAIL\t\"cut\n");
+        assert!(matches!(records.harness, Some((SubtestStatus::Error, _))));
+    }
+}

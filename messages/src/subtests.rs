@@ -1,0 +1,208 @@
+//! Results below a test: one file of the Web Platform Tests has many subtests.
+//!
+//! The file stays the unit that is scheduled, and it passes if each subtest ends as a [`SubtestRule`] says, or else
+//! passes. The harness counts as one more subtest, which has no name.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::name::quote;
+use crate::outcome::Outcome;
+
+/// How a subtest or the harness has ended. The words are those of testharness.js, apart from the last two.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum SubtestStatus {
+    /// The subtest has passed, or the harness has completed without an error.
+    Pass,
+    /// An assertion has failed, or the subtest has thrown.
+    Fail,
+    /// The test has called `timeout()` before this had ended.
+    Timeout,
+    /// The harness has ended before the subtest began.
+    NotRun,
+    /// An optional feature is missing.
+    PreconditionFailed,
+    /// The harness has seen an error outside of all subtests.
+    Error,
+    /// The process has ended before the harness completed.
+    Incomplete,
+    /// The process has ended without the result of any subtest.
+    Empty,
+}
+
+impl SubtestStatus {
+    /// Each status with its word in lists and reports.
+    pub const WORDS: [(Self, &str); 8] = [
+        (Self::Pass, "PASS"),
+        (Self::Fail, "FAIL"),
+        (Self::Timeout, "TIMEOUT"),
+        (Self::NotRun, "NOTRUN"),
+        (Self::PreconditionFailed, "PRECONDITION_FAILED"),
+        (Self::Error, "ERROR"),
+        (Self::Incomplete, "INCOMPLETE"),
+        (Self::Empty, "EMPTY"),
+    ];
+
+    /// Returns the status of a word, in any case.
+    pub fn named(word: &str) -> Option<Self> {
+        let mut words = Self::WORDS.iter();
+        let (status, _) = words.find(|(_, own)| own.eq_ignore_ascii_case(word))?;
+        Some(*status)
+    }
+
+    /// Returns its word, such as `NOTRUN`.
+    pub fn as_str(self) -> &'static str {
+        Self::WORDS[self as usize].1
+    }
+}
+
+impl fmt::Display for SubtestStatus {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
+
+/// The word for the harness in the place of a subtest's name.
+pub const HARNESS_WORD: &str = "harness";
+
+/// The result of a subtest, or of the harness.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Subtest {
+    /// The name, which is unique in its file; `None` for the harness.
+    pub name: Option<String>,
+    /// How it has ended.
+    pub status: SubtestStatus,
+    /// Why it has not passed; empty if that is not known.
+    pub message: String,
+    /// Whether the rules allow this status.
+    pub as_expected: bool,
+}
+
+impl Subtest {
+    /// Returns the name as lists have it: in quotes, or [`HARNESS_WORD`].
+    pub fn label(&self) -> String {
+        self.name.as_deref().map_or(HARNESS_WORD.into(), quote)
+    }
+}
+
+/// All results of one run of a file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Subtests {
+    /// The subtests in the order of their ends, and last the harness, unless the process has crashed or timed out.
+    pub results: Vec<Subtest>,
+    /// The [labels](SubtestRule::label) of the rules that expect a failure of a subtest which has not ended.
+    pub missing: Vec<String>,
+    /// What the outcome of the file would be if all subtests were as expected: PASS, CRASH or TIMEOUT.
+    pub process: Outcome,
+}
+
+impl Subtests {
+    /// Returns the results without that of the harness.
+    pub fn named(&self) -> impl Iterator<Item = &Subtest> {
+        self.results.iter().filter(|result| result.name.is_some())
+    }
+
+    /// Returns the result of the harness, unless the process has crashed or timed out.
+    pub fn harness(&self) -> Option<&Subtest> {
+        self.results.last().filter(|result| result.name.is_none())
+    }
+
+    /// Returns the results that are not as expected.
+    pub fn unexpected(&self) -> impl Iterator<Item = &Subtest> {
+        self.results.iter().filter(|result| !result.as_expected)
+    }
+
+    /// Returns about the number of bytes that the results take on the wire.
+    pub fn size(&self) -> usize {
+        /// The bytes of a result apart from its texts.
+        const AROUND: usize = 64;
+        let size = |one: &Subtest| one.name.as_ref().map_or(0, String::len) + one.message.len();
+        let sizes = self.results.iter().map(size);
+        let sizes = sizes.chain(self.missing.iter().map(String::len));
+        sizes.map(|size| size + AROUND).sum()
+    }
+}
+
+/// What a list expects of some subtests of a file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SubtestRule {
+    /// The texts between the stars of the pattern. A name has one, and the harness has none.
+    pub pieces: Vec<String>,
+    /// The statuses that are as expected; never empty.
+    pub statuses: Vec<SubtestStatus>,
+    /// Whether it is a surprise if no subtest matches.
+    pub must_match: bool,
+}
+
+impl SubtestRule {
+    /// Whether the rule may be about several subtests.
+    pub fn is_pattern(&self) -> bool {
+        self.pieces.len() > 1
+    }
+
+    /// Whether the rule is about the subtest with this name, or with `None`, about the harness.
+    pub fn matches(&self, name: Option<&str>) -> bool {
+        match (&self.pieces[..], name) {
+            ([], None) => true,
+            ([], Some(_)) | (_, None) => false,
+            ([own], Some(name)) => own == name,
+            ([first, inner @ .., last], Some(name)) => {
+                let rest = name.strip_prefix(first.as_str());
+                let rest = rest.and_then(|rest| rest.strip_suffix(last.as_str()));
+                rest.is_some_and(|rest| has_in_order(rest, inner))
+            }
+        }
+    }
+
+    /// Returns the subtests as a list has them: `"a name"`, `"a beginning"*`, or [`HARNESS_WORD`].
+    pub fn label(&self) -> String {
+        let written = |piece: &String| match piece.as_str() {
+            "" if self.is_pattern() => String::new(),
+            piece => quote(piece),
+        };
+        if self.pieces.is_empty() {
+            return HARNESS_WORD.into();
+        }
+        Vec::from_iter(self.pieces.iter().map(written)).join("*")
+    }
+}
+
+fn has_in_order(mut text: &str, pieces: &[String]) -> bool {
+    for piece in pieces {
+        let Some((_, rest)) = text.split_once(piece.as_str()) else {
+            return false;
+        };
+        text = rest;
+    }
+    true
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_status_has_its_word() {
+        for (status, word) in SubtestStatus::WORDS {
+            assert_eq!(status.as_str(), word);
+            assert_eq!(SubtestStatus::named(&word.to_lowercase()), Some(status));
+        }
+    }
+
+    #[test]
+    fn a_star_stands_for_any_text_but_never_for_the_harness() {
+        let matches = |pieces: &[&str], name| {
+            let rule = SubtestRule {
+                pieces: pieces.iter().copied().map(String::from).collect(),
+                statuses: vec![SubtestStatus::Fail],
+                must_match: false,
+            };
+            rule.matches(name)
+        };
+        assert!(matches(&[], None) && !matches(&[], Some("harness")));
+        assert!(matches(&["", ""], Some("")) && !matches(&["", ""], None));
+        assert!(matches(&["a", "b", "a"], Some("a-b-a")));
+        assert!(!matches(&["a", "a"], Some("a")) && !matches(&["", "b", "a", ""], Some("ab")));
+    }
+}

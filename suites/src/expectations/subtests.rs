@@ -1,0 +1,120 @@
+//! The lines of a plain list that are about subtests: `wpt/url/a.any :: "a name" FAIL`.
+//!
+//! After `::` comes a name in quotes, a pattern of such texts and stars, or the word `harness`. Then come the statuses.
+
+use flotilla_messages::name::unquote;
+use flotilla_messages::subtests::HARNESS_WORD;
+use flotilla_messages::{SubtestRule, SubtestStatus};
+
+use crate::syntax::python::Problem;
+
+/// The word between a test and its subtests.
+pub const SEPARATOR: &str = "::";
+
+/// A line after its separator.
+#[derive(Debug)]
+pub struct SubtestLine<'a> {
+    /// What it expects. Whether the rule must match is left to the caller.
+    pub rule: SubtestRule,
+    /// The comment with the blank before it; empty if there is none.
+    pub comment: &'a str,
+}
+
+/// Reads what follows the name of a test, which ends at the byte offset `after`. Returns `None` if the line is not about
+/// subtests.
+///
+/// # Errors
+/// A malformed name, or an unknown status.
+pub fn read(line: &str, after: usize) -> Result<Option<SubtestLine<'_>>, Problem> {
+    let Some(rest) = line[after..].trim_start().strip_prefix(SEPARATOR) else {
+        return Ok(None);
+    };
+    let offset = |rest: &str| line.len() - rest.len();
+    let rest = rest.trim_start();
+    let (pieces, rest) =
+        pieces(rest).map_err(|(at, message)| Problem::new(offset(rest) + at, message))?;
+    let (words, comment) = rest.split_at(rest.find('#').unwrap_or(rest.len()));
+    let mut statuses = Vec::new();
+    for word in words
+        .split([' ', '\t', '\r', ','])
+        .filter(|word| !word.is_empty())
+    {
+        let Some(status) = SubtestStatus::named(word) else {
+            let known = SubtestStatus::WORDS.map(|(_, word)| word).join(", ");
+            let at = offset(rest) + words.find(word).unwrap_or_default();
+            return Err(Problem::new(
+                at,
+                format!("unknown status '{word}' (statuses: {known})"),
+            ));
+        };
+        statuses.push(status);
+    }
+    if statuses.is_empty() {
+        statuses.push(SubtestStatus::Fail);
+    }
+    let comment = if comment.is_empty() {
+        ""
+    } else {
+        &rest[words.trim_end().len()..]
+    };
+    let rule = SubtestRule {
+        pieces,
+        statuses,
+        must_match: false,
+    };
+    Ok(Some(SubtestLine { rule, comment }))
+}
+
+/// Reads the subtests at the start of a text. Returns their [pieces](SubtestRule::pieces), and the text after them.
+fn pieces(text: &str) -> Result<(Vec<String>, &str), (usize, &'static str)> {
+    if let Some(rest) = text.strip_prefix(HARNESS_WORD) {
+        return Ok((Vec::new(), rest));
+    }
+    let mut pieces = Vec::new();
+    let mut rest = text;
+    loop {
+        let start = text.len() - rest.len();
+        let read = unquote(rest).unwrap_or(Ok((String::new(), rest)));
+        let (piece, after) = read.map_err(|(at, message)| (start + at, message))?;
+        pieces.push(piece);
+        match after.strip_prefix('*') {
+            Some(after) => rest = after,
+            None if after.len() < text.len() => return Ok((pieces, after)),
+            None => {
+                return Err((
+                    0,
+                    "expected the name of a subtest in quotes, a star, or the word harness",
+                ));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn any_rule_is_read_as_it_is_written(pieces in prop::collection::vec(any::<String>(), 0..4)) {
+            let rule = SubtestRule { pieces, statuses: vec![SubtestStatus::NotRun], must_match: false };
+            let line = format!("a :: {} NOTRUN  # why", rule.label());
+            prop_assert!(!line.contains('\n'));
+            let read = read(&line, 1).unwrap().unwrap();
+            prop_assert_eq!((read.rule, read.comment), (rule, "  # why"));
+        }
+    }
+
+    #[test]
+    fn mistakes_have_their_place() {
+        for (line, at) in [
+            ("a :: name", 5),
+            ("a :: *\"open", 6),
+            ("a :: \"b\" FAIL CRASH", 14),
+        ] {
+            assert_eq!(read(line, 1).unwrap_err().at, at, "{line}");
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! The section `[wpt]` of a host: how the Web Platform Tests run on its shell.
+
+use flotilla_messages::Arg;
+use flotilla_messages::case::COMPILED;
+use serde::Deserialize;
+
+use super::template::GoalError;
+
+/// The placeholder for the URL of a test's page.
+const LOCATION: &str = "%{location}";
+
+/// The kind of global object that a file is written for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Scope {
+    /// Any kind: `.any.js`.
+    Any,
+    /// That of a page: `.window.js`.
+    Window,
+    /// That of a dedicated worker: `.worker.js`.
+    Worker,
+}
+
+impl Scope {
+    /// Returns the word in the names of its files.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Any => "any",
+            Self::Window => "window",
+            Self::Worker => "worker",
+        }
+    }
+}
+
+/// How the Web Platform Tests run on a shell. The default fits one that runs a file and can print.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct WptHost {
+    args: Vec<String>,
+    /// The files that can run besides `.any.js`.
+    pub scopes: Vec<Scope>,
+    /// An expression of JavaScript: the object with the functions that the driver cannot find by itself.
+    pub functions: String,
+}
+
+impl Default for WptHost {
+    fn default() -> Self {
+        Self {
+            args: vec![COMPILED.into()],
+            scopes: Vec::new(),
+            functions: "{}".into(),
+        }
+    }
+}
+
+impl WptHost {
+    /// Returns a copy of a section whose arguments can be used.
+    pub(super) fn checked(&self) -> Result<Self, GoalError> {
+        let args = self.args("");
+        let is_unknown = |arg: &Arg| matches!(arg, Arg::Text(text) if text.contains("%{"));
+        if args.iter().any(is_unknown) || !args.contains(&Arg::Compiled) {
+            return Err(GoalError::WptArguments);
+        }
+        Ok(self.clone())
+    }
+
+    /// Returns the shell's arguments for the page with this URL.
+    pub fn args(&self, location: &str) -> Vec<Arg> {
+        let filled = |word: &String| match word.as_str() {
+            COMPILED => Arg::Compiled,
+            word => Arg::Text(word.replace(LOCATION, location)),
+        };
+        self.args.iter().map(filled).collect()
+    }
+}

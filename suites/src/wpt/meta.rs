@@ -1,0 +1,88 @@
+//! The `// META:` comments at the start of a test (WPT's `docs/writing-tests/testharness.md`).
+
+use flotilla_os::ReadRoot;
+
+/// The globals among which a file must have one, if it names any. The others are service workers, worklets and the like.
+const GLOBALS: [&str; 4] = ["window", "worker", "dedicatedworker", "jsshell"];
+
+/// What the comments of a test say.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Meta {
+    /// The URLs of the scripts that run before the test, each with its line, from 1.
+    pub scripts: Vec<(usize, String)>,
+    /// The queries or fragments with which the test runs, such as `?1-10`. It has at least one, which may be empty.
+    pub variants: Vec<String>,
+    /// The name of subtests that have none.
+    pub title: Option<String>,
+    /// Whether the test has the long time limit.
+    pub is_long: bool,
+    /// Whether the test is only for global objects that are nothing like a runtime's.
+    pub is_for_other_globals: bool,
+}
+
+impl Meta {
+    /// Reads the comments. As in WPT's own `tools/manifest/sourcefile.py`, the first other line ends them.
+    pub fn read(source: &str) -> Self {
+        let mut meta = Self::default();
+        let lines = source.trim_start_matches('\u{feff}').lines();
+        for (line, (key, value)) in (1..).zip(lines.map_while(key_and_value)) {
+            match key {
+                "script" => meta.scripts.push((line, value.into())),
+                "variant" if !meta.variants.iter().any(|known| known == value) => {
+                    meta.variants.push(value.into());
+                }
+                "title" => meta.title = Some(value.into()),
+                "timeout" => meta.is_long = value == "long",
+                "global" => {
+                    let mut globals = value.split(',').map(str::trim);
+                    meta.is_for_other_globals = !globals.any(|global| GLOBALS.contains(&global));
+                }
+                _ => {}
+            }
+        }
+        if meta.variants.is_empty() {
+            meta.variants.push(String::new());
+        }
+        meta
+    }
+}
+
+fn key_and_value(line: &str) -> Option<(&str, &str)> {
+    let rest = line
+        .strip_prefix("//")?
+        .trim_start()
+        .strip_prefix("META:")?;
+    rest.trim().split_once('=')
+}
+
+/// Returns the variants of a file of the checkout. One that cannot be read has the empty one, and reports its error when
+/// it runs.
+pub fn variants(checkout: &ReadRoot, file: &str) -> Vec<String> {
+    let source = checkout.read(file).unwrap_or_default();
+    Meta::read(&String::from_utf8_lossy(&source)).variants
+}
+
+/// Splits a name or a URL before its query or fragment.
+pub fn split_variant(name: &str) -> (&str, &str) {
+    name.split_at(name.find(['?', '#']).unwrap_or(name.len()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_first_lines_count() {
+        let source = "// META: variant=?a=b\r\n//META: script=/x.js\n// META: variant=\n// META: timeout=long\n\
+                      // META: global=shadowrealm\n\n// META: title=late";
+        let expected = Meta {
+            scripts: vec![(2, "/x.js".into())],
+            variants: vec!["?a=b".into(), String::new()],
+            title: None,
+            is_long: true,
+            is_for_other_globals: true,
+        };
+        assert_eq!(Meta::read(source), expected);
+        assert_eq!(Meta::read("").variants, [""]);
+    }
+}

@@ -1,0 +1,158 @@
+//! A checkout of WPT as a suite.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use flotilla_messages::{Program, Service, Trial};
+use flotilla_os::ReadRoot;
+
+use super::case::{WptPrepared, trial};
+use super::meta::{split_variant, variants};
+use super::server::{self, SERVER};
+use crate::files::select::NameFilter;
+use crate::files::walk::{FoundFile, WalkRules, walk};
+use crate::kind::{
+    Bound, EMPTY, Engine, Needs, PreparedTest, RunFacts, Scoring, Source, SuiteKind, TestError,
+    TestKey, TestRef,
+};
+use crate::kit::error::ReadError;
+use crate::test262::{Host, Scope};
+
+/// The directories that have no tests, wherever they are (WPT's `tools/manifest/sourcefile.py`).
+const HELPER_DIRS: [&str; 4] = ["common", "resources", "support", "tools"];
+/// The extensions of pages, which are listed as skipped.
+const PAGES: [&str; 3] = [".html", ".htm", ".xhtml"];
+
+/// A checkout of WPT as a suite.
+#[derive(Debug)]
+pub struct WptSuite {
+    /// The facts that all tests of the run share.
+    pub run: Arc<RunFacts>,
+    /// The checkout's directory.
+    pub checkout: ReadRoot,
+    /// How the runtime is started, and what it can do.
+    pub host: Host,
+    /// The runtime.
+    pub program: Program,
+    /// The checkout's server, if it has one.
+    pub server: Option<Service>,
+}
+
+impl WptSuite {
+    /// Opens the suite of a checkout.
+    pub fn new(run: Arc<RunFacts>, checkout: ReadRoot, host: Host) -> Self {
+        let has_server = checkout.join(SERVER).is_file();
+        Self {
+            program: run.engine(),
+            server: has_server.then(|| server::service(run.root(), run.relative(&checkout))),
+            run,
+            checkout,
+            host,
+        }
+    }
+
+    /// Returns a path below the checkout as recipes have it: relative to the root, or absolute outside of it.
+    pub fn in_tree(&self, path: &str) -> String {
+        let path = self.run.relative(&self.checkout).join(path);
+        path.to_string_lossy().into_owned()
+    }
+}
+
+/// Returns the file of the test with this name, and its scope. A page has none.
+fn file_of(name: &str) -> (String, Option<Scope>) {
+    let (stem, _) = split_variant(name);
+    match scope_of(stem) {
+        Some(scope) => (format!("{stem}.js"), Some(scope)),
+        None => (name.to_owned(), None),
+    }
+}
+
+/// Returns the scope of a script by its name without `.js`, if it is a test.
+fn scope_of(stem: &str) -> Option<Scope> {
+    let (_, word) = stem.rsplit_once('.')?;
+    let scopes = [Scope::Any, Scope::Window, Scope::Worker];
+    scopes.into_iter().find(|scope| scope.as_str() == word)
+}
+
+impl SuiteKind for Arc<WptSuite> {
+    fn tests(
+        &self,
+        enter: &dyn Fn(&str) -> bool,
+        visit: &mut dyn FnMut(&str, TestKey),
+        warnings: &mut Vec<String>,
+    ) -> Result<(), ReadError> {
+        let visit_file = |FoundFile { name, .. }: FoundFile<'_>| match name.strip_suffix(".js") {
+            Some(stem) if scope_of(stem).is_some() => {
+                for variant in variants(&self.checkout, name) {
+                    visit(&format!("{stem}{variant}"), TestKey::default());
+                }
+            }
+            None if PAGES.iter().any(|end| name.ends_with(end)) => visit(name, TestKey::default()),
+            _ => {}
+        };
+        let rules = WalkRules {
+            excluded_dirs: HELPER_DIRS.map(String::from).into(),
+            ..WalkRules::all_files()
+        };
+        walk(&self.checkout, &rules, enter, visit_file, warnings)
+    }
+
+    fn programs(&self) -> Vec<&Program> {
+        vec![&self.program]
+    }
+
+    fn keeps_lang(&self) -> bool {
+        true
+    }
+
+    fn is_predictable(&self) -> bool {
+        false
+    }
+
+    fn sources_choose(&self) -> bool {
+        true
+    }
+
+    fn limits_failures(&self) -> bool {
+        false
+    }
+
+    fn scoring(&self) -> Option<Scoring> {
+        Some(Scoring::BySubtest)
+    }
+
+    fn trials(&self) -> Vec<Trial> {
+        vec![trial(self)]
+    }
+
+    fn directories(&self) -> Vec<PathBuf> {
+        vec![self.checkout.to_path_buf()]
+    }
+
+    fn source(&self, test: TestRef<'_>) -> Source {
+        let (file, _) = file_of(test.name);
+        Source::File(self.checkout.join(file))
+    }
+
+    fn prepare(&self, test: TestRef<'_>) -> Result<Box<dyn PreparedTest>, TestError> {
+        let (file, scope) = file_of(test.name);
+        let (_, variant) = split_variant(test.name);
+        Ok(Box::new(WptPrepared::read(self, file, scope, variant)?))
+    }
+
+    /// Returns the whole checkout, since a test may fetch any of its files.
+    fn needs(&self, suite: &str, _: &NameFilter) -> Result<Needs, Bound> {
+        let place = self.run.relative(&self.checkout);
+        if place.is_absolute() {
+            return Err(Bound::Suite(suite.to_owned()));
+        }
+        Ok(Needs {
+            paths: vec![place.to_owned()],
+            engines: vec![Engine {
+                program: self.program.clone(),
+                probe: Some(EMPTY),
+            }],
+            ..Needs::default()
+        })
+    }
+}
