@@ -7,6 +7,7 @@ logs=$target/ci-full
 export RUNNER=${RUNNER:-$target/release/runner}
 
 V8_GIT=${FLOTILLA_V8_GIT:-https://chromium.googlesource.com/v8/v8.git}
+WPT_GIT=${FLOTILLA_WPT_GIT:-https://github.com/web-platform-tests/wpt.git}
 TEST262_GIT=${FLOTILLA_TEST262_GIT:-https://github.com/tc39/test262.git}
 NODE_GIT=${FLOTILLA_NODE_GIT:-https://github.com/nodejs/node.git}
 
@@ -66,6 +67,13 @@ need_test262() {
   test262=${FLOTILLA_TEST262:-$logs/test262}
   [ -d "$test262/harness" ] || git clone --quiet --depth 1 "$TEST262_GIT" "$test262" ||
     skip "test262 (FLOTILLA_TEST262, or $TEST262_GIT)"
+}
+
+# Sets $wpt to a repository of the Web Platform Tests.
+need_wpt() {
+  wpt=${FLOTILLA_WPT:-$logs/wpt}
+  [ -d "$wpt/resources" ] || git clone --quiet --depth 1 "$WPT_GIT" "$wpt" ||
+    skip "the Web Platform Tests (FLOTILLA_WPT, or $WPT_GIT)"
 }
 
 # Sets node_tree to the directory $2, or else to a checkout of the version $1 of Node.js. Sets node_version to its version.

@@ -1,7 +1,8 @@
 # All pages of the book, also those that need a real tree or a server.
 need_v8_trees
 need_test262
+need_wpt
 need_built_node_tree
 need_buildgrid
-FLOTILLA_V8_TREES=${v8_trees[*]} FLOTILLA_TEST262=$test262 FLOTILLA_NODE_TREE=$node_tree \
+FLOTILLA_V8_TREES=${v8_trees[*]} FLOTILLA_TEST262=$test262 FLOTILLA_WPT=$wpt FLOTILLA_NODE_TREE=$node_tree \
   cargo_test --test book -- --include-ignored

@@ -81,6 +81,7 @@
     pathname: parts[6], search: parts[7], hash: parts[8], toString: function () { return plan.url; },
   };
   if (!scope.self) define("self", scope);
+  if (!scope.window && plan.scope === "window") define("window", scope);
   if (!scope.location) define("location", page);
   // idlharness.js asks which kind of global object this is.
   if (!scope.Window) define("Window", Object.getPrototypeOf(scope).constructor);
@@ -141,7 +142,11 @@
       var path = typeof resource === "string" || (scope.URL && resource instanceof URL) ? pathOf(toText(resource)) : null;
       if (path === null) return ownFetch.apply(scope, arguments);
       if (plan.hasServer) return ownFetch(page.origin + path, arguments[1]);
-      return new Promise(function (resolve) { resolve(responseOf(path)); });
+      var signal = arguments[1] && arguments[1].signal;
+      return Promise.resolve().then(function () {
+        if (signal && signal.aborted) throw signal.reason;
+        return responseOf(path);
+      });
     };
   }
   if (plan.scope === "worker" && !scope.importScripts) {

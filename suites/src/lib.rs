@@ -21,9 +21,10 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! There are four kinds of suites, side by side: those of V8 (`v8`), a checkout of test262
-//! (`test262`), one of the Web Platform Tests (`wpt`), those of Node.js (`node`), and suites that describe themselves in a `suite.toml`
-//! ([`custom`]). `kind` is the interface that they implement, and `plan` turns any of them into
+//! There are five kinds of suites, side by side: those of V8 (`v8`), a checkout of test262
+//! (`test262`), one of the Web Platform Tests (`wpt`), those of Node.js (`node`), and suites that
+//! describe themselves in a `suite.toml` ([`custom`]).
+//! `kind` is the interface that they implement, and `plan` turns any of them into
 //! test cases. Below the kinds, `files` finds tests on disk, [`expectations`] reads status files,
 //! [`syntax`] has the parsers, and `kit` has the options and errors.
 

@@ -38,6 +38,7 @@ mod results;
 mod run;
 mod runs;
 mod sabotage;
+mod services;
 mod shell;
 mod stacks;
 mod stop;
@@ -49,6 +50,7 @@ mod truth;
 mod warm;
 mod watch;
 mod words;
+mod wpt;
 
 /// The word with which a script starts a process that is as hard to find as the backend allows: only Linux's own finds
 /// one that has left its group.

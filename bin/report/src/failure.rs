@@ -247,6 +247,12 @@ pub fn expectation(report: &TestReport) -> String {
     )
 }
 
+/// Returns the lines about the subtests that the reason of a failure only counts, if there are any.
+pub fn further_subtests(report: &TestReport) -> Option<String> {
+    let lines = flotilla_judge::further_surprises(report.subtests()?);
+    (report.outcome == Outcome::Fail && !lines.is_empty()).then(|| lines.join("\n"))
+}
+
 /// Formats a failure for a line: `FAIL: ended with exit code 1`, or what was expected if that was no plain pass.
 pub fn summary(report: &TestReport) -> String {
     let text = expectation(report);

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use flotilla_messages::case::normalize;
+use flotilla_messages::hash::hash;
 use flotilla_messages::judge::END_MARK;
 use flotilla_messages::recipe::quoted;
 use flotilla_messages::{Arg, Judge, Labels, Outcome, Part, Recipe, TestCase, Trial};
@@ -21,8 +22,6 @@ use crate::test262::Scope;
 
 /// The driver: a function of the host's functions and of the plan of a test.
 const DRIVER: &str = include_str!("../../../conf/hosts/wpt.js");
-/// The origin of pages that have no server.
-const NO_SERVER: &str = "http://web-platform.test";
 /// The time limit in seconds, and its factor for `timeout=long`, as in testharness.js.
 const TIMEOUT: f64 = 10.0;
 const LONG_FACTOR: f64 = 6.0;
@@ -195,6 +194,12 @@ fn resolve(test: &str, script: &str) -> String {
     }
 }
 
+/// Returns the URL of a page that has no server. Each has an origin of its own, since Deno shares `localStorage` among all
+/// processes of one origin.
+fn url_without_server(page: &str) -> String {
+    format!("http://p{:x}.web-platform.test{page}", hash(page))
+}
+
 /// Returns a string of JavaScript, or `null`.
 fn literal(text: Option<&str>) -> String {
     match text {
@@ -230,7 +235,7 @@ pub fn trial(suite: &WptSuite) -> Trial {
     let plan = format!("{{root: \"\", trial: \"{END_MARK}\"}}");
     Trial {
         program: suite.program.clone(),
-        args: args(suite, &[], NO_SERVER),
+        args: args(suite, &[], &url_without_server("/")),
         recipe: driven(suite, vec![Part::Text(plan)]),
         must_fail: false,
         failure: format!(
@@ -260,12 +265,12 @@ impl PreparedTest for WptPrepared {
 
     fn case(&self, context: CaseContext<'_>) -> Result<TestCase, TestError> {
         let suite = &self.suite;
-        let (service, origin) = match self.need {
-            Need::Server => (suite.server.clone(), server::origin()),
-            _ => (None, NO_SERVER.into()),
-        };
         let stem = self.file.strip_suffix(".js").unwrap_or(&self.file);
-        let url = format!("{origin}/{stem}.html{}", self.variant);
+        let page = format!("/{stem}.html{}", self.variant);
+        let (service, url) = match self.need {
+            Need::Server => (suite.server.clone(), server::origin() + &page),
+            _ => (None, url_without_server(&page)),
+        };
 
         let mut patience = context.slow_factor();
         if self.meta.is_long {

@@ -91,6 +91,26 @@ const FAULTS: [Fault; 16] = [
     ),
 ];
 
+/// The faults of the column for WPT. Its one file has a known failure, which must hide none of them.
+#[rustfmt::skip]
+const WPT_FAULTS: [Fault; 10] = [
+    fault("a wrong result", ["sum = () => 5;", ""], "", r#""sum" is FAIL"#),
+    fault("a silent exit halfway", ["sum = () => quit(0);", ""], "", "harness is INCOMPLETE"),
+    fault("a silent exit before all subtests", ["begin = () => quit(0);", ""], "", "harness is EMPTY"),
+    fault("an error outside of all subtests", ["end = null;", ""], "", "harness is ERROR"),
+    fault("a known failure that is never reached", ["hasKnown = false;", ""], "", r#""known" is listed, but missing"#),
+    fault("a subtest that never ends", ["wait = () => new Promise(() => {});", ""], "", "TIMEOUT"),
+    fault("an exit code after the right output", ["end = () => { code = 3; };", ""], "", "after the tests"),
+    fault("an abort after the right output", ["end = () => { code = 86; };", "[ $code = 86 ] && kill -ABRT $$"], "", "SIGABRT"),
+    fault(
+        "a sanitizer's report after the right output",
+        ["end = () => { code = 86; };", r"[ $code = 86 ] && printf '==1==ERROR: LeakSanitizer: detected memory leaks\n    #0 0x1 in f a.c:1\n' >&2"],
+        "",
+        "LeakSanitizer",
+    ),
+    fault("lost output", ["print = console.log = () => {};", ""], "", "does not run on this shell"),
+];
+
 /// What a way to run has come to. Its reports are in the files of [`REPORTS`].
 struct Ended {
     /// `None` if the runner goes on.
@@ -131,6 +151,17 @@ impl Ended {
     }
 }
 
+/// Returns the faults that a project has a test for, each with that test.
+fn rows(project: &Project) -> Vec<(Fault, String)> {
+    if project.is_wpt() {
+        return WPT_FAULTS.map(|fault| (fault, "wpt".into())).into();
+    }
+    let rows = FAULTS.map(|fault| (fault, format!("language/{}", fault.test)));
+    let has_test =
+        |(_, test): &(Fault, String)| project.tree.path(&format!("test/{test}.js")).exists();
+    rows.into_iter().filter(has_test).collect()
+}
+
 /// Checks a column. `run` gets the words that select tests, after the engine has got its fault.
 fn check(project: &Project, run: impl Fn(&[&str]) -> Ended) {
     let healthy = run(&[]);
@@ -142,11 +173,7 @@ fn check(project: &Project, run: impl Fn(&[&str]) -> Ended) {
     );
 
     let mut wrong = Vec::new();
-    for fault in FAULTS {
-        let test = format!("language/{}", fault.test);
-        if !project.tree.path(&format!("test/{test}.js")).exists() {
-            continue;
-        }
+    for (fault, test) in rows(project) {
         project.build(ENGINE, fault.defect);
         let timeout = if fault.words == "TIMEOUT" { "1" } else { "60" };
         let ended = run(&[&test, "--timeout", timeout]);
@@ -199,6 +226,13 @@ fn with_a_healthy_baseline() {
     };
     project.build("before", baseline);
     check_with(&project, &["--baseline", "before", "--baseline-ok"]);
+}
+
+#[test]
+fn wpt_after_the_list_was_written_on_the_healthy_engine() {
+    let project = Project::wpt();
+    project.run(&["--write-expectations", "written.txt"]);
+    check_with(&project, &["--expectations", "written.txt"]);
 }
 
 #[test]
@@ -258,12 +292,11 @@ fn replay(project: &Project) -> Ended {
 }
 
 /// Checks a column in which all tests run on other machines.
-fn check_elsewhere(home: &Machine, machines: &[&str]) {
-    let project = Project::new();
+fn check_elsewhere(project: &Project, home: &Machine, machines: &[&str]) {
     // These machines confine a test to the files that they get, so the built-in shell must be among those.
     fs::copy(runner_path(), project.tree.path(SHELL_COPY)).unwrap();
     let engine = ["--shell", ENGINE, "--host", "host.toml", "--local-jobs=0"];
-    check(&project, |tests| {
+    check(project, |tests| {
         let mut command = project.tree.in_environment(runner_path());
         add_words(
             &mut command,
@@ -283,7 +316,9 @@ fn on_a_peer() {
     peer.done(&["approve", &own.pem()]);
     own.done(&["approve", &peer.pem()]);
     peer.start(&[]);
-    check_elsewhere(&own, &["--peer", &peer.ports().unwrap().work.to_string()]);
+    let port = peer.ports().unwrap().work.to_string();
+    check_elsewhere(&Project::new(), &own, &["--peer", &port]);
+    check_elsewhere(&Project::wpt(), &own, &["--peer", &port]);
 }
 
 #[test]
@@ -291,7 +326,7 @@ fn on_a_launched_worker() {
     let own = Machine::new();
     let store = own.path("store");
     let worker = format!("{} worker -j2 --store {}", runner_path(), store.display());
-    check_elsewhere(&own, &["--launch", &worker]);
+    check_elsewhere(&Project::new(), &own, &["--launch", &worker]);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! A small test262 with an engine in which faults can be planted.
+//! A small test262, or a small WPT, with an engine in which faults can be planted.
 
 use std::fs;
 
@@ -71,6 +71,18 @@ const TESTS: [(&str, &str, &str); 6] = [
     ("known", "flags: [noStrict]", "var KNOWN; assert(false);"),
 ];
 
+/// The one file of the Web Platform Tests. It calls the functions of [`HEALTHY`].
+const WPT_TEST: &str = r#"begin();
+if (hasKnown) test(() => assert_equals(1, 2), "known");
+test(() => assert_equals(sum(2, 2), 4), "sum");
+promise_test(wait, "wait");
+end();"#;
+
+/// The JavaScript that each engine runs first. With `code`, it ends otherwise than its script asks for.
+const HEALTHY: &str = "var sum = (a, b) => a + b, later = (code) => { setTimeout(() => quit(code)); }; \
+    var begin = () => {}, end = begin, wait = async () => {}, hasKnown = true, code; \
+    quit = ((real) => (asked) => real(code ?? asked))(quit);";
+
 /// What is wrong with an engine. The default is a healthy one.
 #[derive(Clone, Copy, Default)]
 pub struct Defect {
@@ -100,6 +112,25 @@ impl Project {
         project
     }
 
+    /// Creates a checkout of WPT in the place of test262.
+    pub fn wpt() -> Self {
+        let tree = Fixture::empty();
+        tree.file("runner.toml", "wpt = '.'");
+        tree.file("resources/testharness.js", support::wpt::HARNESS);
+        tree.file("url/a.any.js", WPT_TEST);
+        tree.file("host.toml", "extends = 'builtin'");
+        tree.file("known.txt", "wpt/url/a.any :: \"known\" FAIL\n");
+        fs::create_dir(tree.path("harness")).unwrap();
+        let project = Self { tree };
+        project.build(ENGINE, Defect::default());
+        project
+    }
+
+    /// Whether the tests are those of [`Self::wpt`].
+    pub fn is_wpt(&self) -> bool {
+        self.tree.path("resources").exists()
+    }
+
     /// Writes the test `language/NAME`.
     pub fn test(&self, name: &str, matter: &str, code: &str) {
         let text = format!("/*---\n{matter}\n---*/\n{code}");
@@ -114,7 +145,7 @@ real='{} shell'
 [ -x {SHELL_COPY} ] && real='{SHELL_COPY} shell'
 for file; do :; done
 has() {{ [ $code = 87 ] || grep -qs "$1" "$file"; }}
-$real -e 'var sum = (a, b) => a + b, later = (code) => {{ setTimeout(() => quit(code)); }}; {before}' "$@"
+$real -e '{HEALTHY} {before}' "$@"
 code=$?
 {after}
 exit $code

@@ -23,6 +23,7 @@ pub mod node;
 pub mod runs;
 pub mod terminal;
 pub mod test262;
+pub mod wpt;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

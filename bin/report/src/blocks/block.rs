@@ -212,6 +212,8 @@ impl Block {
         }
         // The user has asked for the output, which is then shown as it is.
         if context.shows.failed {
+            let subtests = failure::further_subtests(attempt).unwrap_or_default();
+            lines.add_lines(INDENT, Style::Message, subtests.lines());
             lines
                 .text
                 .push_str(&failure::streams(attempt, lines.console));

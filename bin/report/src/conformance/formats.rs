@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use flotilla_messages::Conclusion;
 use flotilla_messages::untrusted::{NAME, SHORT, untrusted_text};
-use flotilla_suites::{Scoring, TEST262};
+use flotilla_suites::Scoring;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use serde_json::json;
 
@@ -47,14 +47,6 @@ pub struct ScoreCard<'a> {
 }
 
 impl ScoreCard<'_> {
-    fn suite(&self) -> &'static str {
-        match self.scores.scoring {
-            Scoring::ByFeature => TEST262,
-            Scoring::ByModule => "Node.js tests",
-            Scoring::BySubtest => "WPT",
-        }
-    }
-
     /// Returns `81.2 %`, or `81.2 % (partial)`.
     fn score(&self) -> String {
         let partial = if self.partial.is_some() {
@@ -69,7 +61,7 @@ impl ScoreCard<'_> {
         let engine = Some(on_one_line(self.engine)).filter(|engine| !engine.is_empty());
         format!(
             "{}{}: {}",
-            self.suite(),
+            self.scores.suite(),
             clause(" on ", engine, ""),
             self.score()
         )
@@ -184,7 +176,7 @@ impl ScoreCard<'_> {
 
     /// Returns an SVG image for a README.
     pub fn badge(&self) -> String {
-        let label = self.suite();
+        let label = self.scores.suite();
         let score = self.score();
         // An image cannot measure its text. A character of this font is about 7 pixels wide.
         let [left, right] = [label, &score].map(|text| 7 * text.len() + 10);

@@ -97,6 +97,15 @@ pub struct Scores {
 }
 
 impl Scores {
+    /// Returns the name of the suite, for titles.
+    pub fn suite(&self) -> &'static str {
+        match self.scoring {
+            Scoring::ByFeature => TEST262,
+            Scoring::ByModule => "Node.js tests",
+            Scoring::BySubtest => "WPT",
+        }
+    }
+
     /// Returns the score of all files.
     pub fn total(&self) -> Score {
         let mut total = Score::default();

@@ -383,25 +383,36 @@ impl Expectations {
         lines.extend(added.into_iter().map(String::into_bytes));
         let lines = self.with_subtests_updated(lines);
         lines
-            .flat_map(|line| [line, b"\n".into()])
-            .flatten()
-            .collect()
+            .iter()
+            .flat_map(|line| [line.as_slice(), b"\n"])
+            .collect::<Vec<_>>()
+            .concat()
     }
 
     /// Returns the lines of the known list, with the subtests that were not as expected.
-    fn with_subtests_updated(&self, lines: Vec<Vec<u8>>) -> impl Iterator<Item = Vec<u8>> {
+    fn with_subtests_updated(&self, lines: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
         let mut lines: Vec<Option<Vec<u8>>> = lines.into_iter().map(Some).collect();
         let changed = self
             .subtests
             .iter()
             .filter(|(_, subtests)| subtests.has_surprises());
         let found = (self.find)(&changed.clone().map(|(name, _)| name.clone()).collect());
+        // New lines follow the last one about their file, so that they override all earlier ones and stay together.
+        let mut after: BTreeMap<usize, Vec<String>> = BTreeMap::new();
         for (name, subtests) in changed {
             let numbers = found.get(name).map_or(&[][..], |test| &test.subtest_lines);
+            let last = numbers.iter().copied().max().unwrap_or(usize::MAX);
             let added = subtests.update(&written(name), &mut lines, numbers);
-            lines.extend(added.into_iter().map(|line| Some(line.into_bytes())));
+            after.entry(last).or_default().extend(added);
         }
-        lines.into_iter().flatten()
+        let mut updated = Vec::new();
+        for (number, line) in (1..).zip(lines) {
+            updated.extend(line);
+            let added = after.remove(&number).unwrap_or_default();
+            updated.extend(added.into_iter().map(String::into_bytes));
+        }
+        updated.extend(after.into_values().flatten().map(String::into_bytes));
+        updated
     }
 }
 

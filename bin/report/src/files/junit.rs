@@ -134,7 +134,8 @@ impl Junit {
             .map(|text| format!("\n{}", text.trim_end()));
         let difference = difference.unwrap_or_default();
         Some(format!(
-            "{text}{difference}{}\nCommand: {}",
+            "{text}{difference}{}{}\nCommand: {}",
+            clause("\n", failure::further_subtests(report), ""),
             clause("\n", failure::stacks(report, &self.context), ""),
             String::from_utf8_lossy(&command)
         ))

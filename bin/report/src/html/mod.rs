@@ -18,6 +18,7 @@ use flotilla_messages::{
     Captured, CaseId, Cases, Event, EventKind, ExitCode, Outcome, Output, Reporter, RunEnd,
     RunHeader, Summary, TestName, TestReport, Verdict,
 };
+use flotilla_suites::Scoring;
 use serde::Serialize;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -350,6 +351,8 @@ fn conformance(scores: &Scores) -> Option<Value> {
     let rows = |rows: Vec<(String, Score)>| Value::from_iter(rows.into_iter().map(row));
     let total = Some(scores.total()).filter(|total| total.tests > 0)?;
     Some(json!({
+        "suite": scores.suite(),
+        "bySubtest": scores.scoring == Scoring::BySubtest,
         "total": row(("all".into(), total)),
         "areas": rows(directories(scores, 2)),
         "editions": rows(editions(scores)),
@@ -369,6 +372,8 @@ struct AttemptEvidence {
     source: Option<Value>,
     stacks: Option<String>,
     difference: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    subtests: Option<String>,
     stdout: Option<String>,
     stderr: Option<String>,
     command: Option<String>,
@@ -410,6 +415,7 @@ impl AttemptEvidence {
             verdict: attempt.verdict().as_str(),
             message: text(failure::expectation(attempt).as_bytes()),
             difference: difference.map(|(_, lines)| text(lines.as_bytes())),
+            subtests: failure::further_subtests(attempt).map(|lines| text(lines.as_bytes())),
             stdout: stream(|output| &output.stdout),
             stderr: stream(|output| &output.stderr),
             command: attempt

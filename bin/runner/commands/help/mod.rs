@@ -21,10 +21,11 @@ const MAIN: &str = include_str!("main.txt");
 /// The guide for a project, and for a directory that is no tree yet.
 const START: &str = include_str!("start.txt");
 /// The guides, by their topics.
-const GUIDES: [(&str, &str); 7] = [
+const GUIDES: [(&str, &str); 8] = [
     ("v8", include_str!("v8.txt")),
     ("node", include_str!("node.txt")),
     ("test262", include_str!("test262.txt")),
+    ("wpt", include_str!("wpt.txt")),
     ("suites", include_str!("suites.txt")),
     ("filter", include_str!("filter.txt")),
     ("ci", include_str!("ci.txt")),

@@ -135,6 +135,12 @@ pub(super) fn surprises(subtests: &Subtests, with_messages: bool) -> Vec<String>
     lines
 }
 
+/// Returns a line for each surprise that the reason of a failure has no room for.
+pub fn further_surprises(subtests: &Subtests) -> Vec<String> {
+    let lines = surprises(subtests, true);
+    lines.into_iter().skip(MAX_NAMED).collect()
+}
+
 /// Returns why a file fails, if it has surprises.
 fn explanation(subtests: &Subtests) -> Option<String> {
     let mut lines = surprises(subtests, true);

@@ -47,6 +47,7 @@ function attemptEvidence(attempt) {
     "div.stack",
     h(`p.note.${toneOf(attempt.verdict)}`, attempt.message),
     attempt.source && block(`${attempt.source.file}:${attempt.source.line}`, sourceLines(attempt.source)),
+    attempt.subtests && block("Further subtests", attempt.subtests),
     attempt.stacks && block("Stacks", attempt.stacks),
     attempt.difference && block("Diff", differenceLines(attempt.difference)),
     attempt.stderr && block("Standard error", coloured(attempt.stderr)),

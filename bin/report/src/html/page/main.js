@@ -23,7 +23,7 @@ const VIEWS = [
   },
   { key: "timeline", title: "Timeline", show: (view) => new Timeline(view) },
   anyRan && { key: "slowest", title: "Slowest", show: slowestView },
-  data.conformance && { key: "test262", title: "test262", show: conformanceView },
+  data.conformance && { key: "score", title: data.conformance.suite, show: conformanceView },
   data.changes && {
     key: "changes",
     title: "Changes",

@@ -1,4 +1,4 @@
-// The views that are tables: the slowest tests and directories, test262, and tests against configurations.
+// The views that are tables: the slowest tests and directories, the score, and tests against configurations.
 
 /**
  * A card with a table that shows its first rows, and more on request.
@@ -92,7 +92,10 @@ function slowestView(view) {
 }
 
 function conformanceView(view) {
-  const { total, areas, editions, features } = data.conformance;
+  const { total, areas, editions, features, bySubtest } = data.conformance;
+  const [unit, rule] = bySubtest
+    ? ["Subtests", "A file that is skipped or does not complete counts as one more that has not passed."]
+    : ["Files", "A file passes if all its runs pass, whatever was expected. A skipped file counts as not passed."];
   const failing = (score) => score.files - score.passed;
   const rate = (score) => score.passed / score.files;
   const card = (title, scores, cell = (score) => score.name) =>
@@ -101,7 +104,7 @@ function conformanceView(view) {
       `By ${title.toLowerCase()}`,
       [
         { title, cell },
-        { title: "Files", cell: (score) => number(score.files), rank: (score) => score.files },
+        { title: unit, cell: (score) => number(score.files), rank: (score) => score.files },
         {
           title: "Not passed",
           cell: (score) => (failing(score) ? number(failing(score)) : h("span.muted", "–")),
@@ -117,8 +120,8 @@ function conformanceView(view) {
     h(
       "p",
       h("strong", total.percent),
-      ` of the files pass: ${number(total.passed)} of ${number(total.files)}. `,
-      h("span.muted", "A file passes if all its runs pass, whatever was expected. A skipped file counts as not passed."),
+      ` of the ${unit.toLowerCase()} pass: ${number(total.passed)} of ${number(total.files)}. `,
+      h("span.muted", rule),
     ),
     h(
       "div.columns",

@@ -1,0 +1,9 @@
+# The Web Platform Tests have the results of Node's own runner, and a test of fetch passes with the real server.
+need_programs npm python3
+need_node_tree_of 24.21.0 "${FLOTILLA_NODE24_TREE:-}"
+need_node_binary "$node_tree" "$node_version"
+need_wpt
+build_runner
+tests/conformance/wpt.py --runner "$RUNNER" node "$node_tree"
+"$RUNNER" --wpt "$wpt" --shell "$node_tree/out/Release/node" --no-config --no-history fetch/api/basic/accept-header.any.js |
+  grep '1 test: 1 passed'

@@ -1,0 +1,149 @@
+//! The `service` of a suite: a server that lives as long as the run.
+
+use std::fs;
+
+use support::machine::Machine;
+use support::runs::text;
+use support::{Fixture, Ran, runner_path, says, until};
+
+/// Answers each connection with `hello`, on all its ports. It ends when it is told `die`.
+const SERVER: &str = r#"import os, socket, sys, threading
+def serve(listener):
+    while True:
+        connection, _ = listener.accept()
+        if connection.recv(3) == b"die":
+            os._exit(3)
+        connection.sendall(b"hello")
+        connection.close()
+for port in [sys.argv[1], os.environ["FLOTILLA_PORT_2"]]:
+    threading.Thread(target=serve, args=[socket.create_server(("127.0.0.1", int(port)))]).start()
+"#;
+/// A test that says its own text to both ports.
+const CLIENT: &str = r#"import os, socket, sys
+for port in [sys.argv[2], os.environ["FLOTILLA_PORT_2"]]:
+    connection = socket.create_connection(("127.0.0.1", int(port)))
+    connection.sendall(open(sys.argv[1], "rb").read())
+    assert connection.recv(5) == b"hello"
+"#;
+
+/// Creates a project whose tests say these words to the service, which `start.sh` begins.
+fn project(start: &str, tests: &[&str]) -> Fixture {
+    let tree = Fixture::empty();
+    tree.file(
+        "tests/suite.toml",
+        "kind = 'files'\nfiles = '*.txt'\ncommand = 'sh {suite}/test.sh {file} {port}'\n\
+         service = 'sh {suite}/start.sh {port}'\nservice-ports = 2\n",
+    );
+    tree.file(
+        "tests/start.sh",
+        format!("{start}\nexec python3 tests/server.py $1"),
+    );
+    tree.file("tests/test.sh", r#"exec python3 tests/client.py "$@""#);
+    tree.file("tests/server.py", SERVER);
+    tree.file("tests/client.py", CLIENT);
+    for (number, word) in tests.iter().enumerate() {
+        tree.file(&format!("tests/{number}.txt"), word);
+    }
+    tree
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn a_service_starts_once_and_ends_with_the_run() {
+    let tree = project("echo >> starts", &["hi"; 4]);
+    says(&tree.run(&["-j2"]), 0, &["4 passed"]);
+    assert_eq!(text(&tree, "starts"), "\n");
+    assert_eq!(tree.processes(), [0_u32; 0]);
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn a_service_that_finds_its_port_taken_gets_other_ports() {
+    let tree = project("[ -e tried ] || { touch tried; exit 98; }", &["hi"]);
+    says(&tree.run(&[]), 0, &["1 passed"]);
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn the_tests_of_a_dead_service_have_no_verdict() {
+    let tree = project("", &["hi", "die", "hi"]);
+    tree.file("known.txt", "tests/1 FAIL\ntests/2 FAIL\n");
+    let ran = tree.subcommand(&["-j1", "--no-history", "--expectations", "known.txt"]);
+    says(
+        &ran,
+        5,
+        &[
+            "the service `sh tests/start.sh",
+            "exit code 3",
+            "1 passed",
+            "2 tests have no verdict",
+        ],
+    );
+}
+
+#[test]
+fn a_service_that_never_answers_is_named_with_its_last_words() {
+    let tree = project("echo no database >&2; exit 1", &["hi"]);
+    says(&tree.run(&[]), 5, &["the service", "no database"]);
+    tree.file("tests/start.sh", "exec tail -f /dev/null");
+    tree.file(
+        "tests/suite.toml",
+        text(&tree, "tests/suite.toml") + "setup-timeout = 0.1",
+    );
+    says(
+        &tree.run(&[]),
+        5,
+        &["did not answer on its ports within 0.1 s"],
+    );
+    assert_eq!(tree.processes(), [0_u32; 0]);
+}
+
+#[test]
+fn a_service_ends_when_the_runner_is_killed() {
+    let tree = project("touch started; exec tail -f /dev/null", &["hi"]);
+    let mut runner = tree.start(&[]);
+    until("the service has started", || tree.path("started").exists());
+    runner.kill().unwrap();
+    runner.wait().unwrap();
+    until("the service has ended", || tree.processes().is_empty());
+}
+
+#[test]
+fn a_port_needs_a_service() {
+    let tree = project("", &["hi"]);
+    tree.file(
+        "tests/suite.toml",
+        "kind = 'files'\nfiles = '*.txt'\ncommand = 'sh {port} {file}'\n",
+    );
+    says(
+        &tree.run(&[]),
+        5,
+        &["tests/suite.toml:3:15", "there is no `service`"],
+    );
+}
+
+#[test]
+#[ignore = "needs /usr/bin/python3"]
+fn a_worker_has_a_service_of_its_own() {
+    let tree = project("", &["hi", "hi"]);
+    let own = Machine::new();
+    let worker = format!(
+        "{} worker -j2 --store {}",
+        runner_path(),
+        own.path("store").display()
+    );
+    let run = || {
+        let mut command = tree.command(&["--launch", &worker, "--local-jobs=0"]);
+        command
+            .env("FLOTILLA_HOME", own.path(""))
+            .env("PATH", "/usr/bin:/bin");
+        Ran(command.env_remove("LD_LIBRARY_PATH").output().unwrap())
+    };
+    says(&run(), 0, &["2 passed"]);
+    until("the service has ended", || tree.processes().is_empty());
+
+    let settings =
+        text(&tree, "tests/suite.toml").replace("service = 'sh", "service = 'no-such-server");
+    fs::write(tree.path("tests/suite.toml"), settings).unwrap();
+    says(&run(), 5, &["no-such-server"]);
+}

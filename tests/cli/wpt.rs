@@ -1,0 +1,424 @@
+//! The Web Platform Tests: which files run and how, their subtests in lists and reports, and their scores.
+
+use std::fs;
+
+use serde_json::json;
+use support::runs::text;
+use support::wpt::project;
+use support::{Fixture, json, runner_path, says};
+
+/// A file with one subtest that passes, and one that fails.
+const HALF: &str = r#"test(() => {}, "good"); test(() => assert_equals(1, 2), "bad");"#;
+const KNOWN: [&str; 2] = ["--expectations", "known.txt"];
+
+/// Writes an engine that is the built-in shell after some JavaScript.
+fn build(tree: &Fixture, path: &str, first: &str) {
+    let script = format!(
+        "#!/bin/sh\nexec {} shell -e '{first}' \"$@\"\n",
+        runner_path()
+    );
+    tree.program(path, script);
+}
+
+#[test]
+fn a_file_runs_in_each_variant_after_its_scripts() {
+    let test = "// META: title=untitled\n// META: script=/common/a.js\n// META: script=../b.js\n\
+                // META: variant=?1-2\n// META: variant=?last\n\
+                test(() => assert_equals(a + b, 3)); test(() => {}, location.search);";
+    let tree = project(&[
+        ("url/deep/x.any.js", test),
+        ("common/a.js", "const a = 1;"),
+        ("url/b.js", "const b = 2;"),
+        ("url/resources/helper.any.js", "throw 1"),
+        ("dom/y.any.js", HALF),
+    ]);
+    for name in ["url", "wpt/url", "url/deep/x.any.js", "wpt/url/deep/x.any"] {
+        says(
+            &tree.subcommand(&[name]),
+            0,
+            &["4 subtests: 4 passed", "2 tests: 2 passed"],
+        );
+    }
+    let one = ["url/deep/x.any.js?last", "--wptreport", "report.json"];
+    says(&tree.subcommand(&one), 0, &["1 test: 1 passed"]);
+    let result = &json(&tree.path("report.json"))["results"][0];
+    assert_eq!(result["test"], "/url/deep/x.any.html?last");
+    assert_eq!(result["status"], "OK");
+    let passed = |name| json!({"name": name, "status": "PASS", "message": null});
+    assert_eq!(
+        result["subtests"],
+        json!([passed("untitled"), passed("?last")])
+    );
+}
+
+#[test]
+fn what_cannot_run_is_skipped_with_its_reason() {
+    let tree = project(&[
+        ("url/page.html", ""),
+        ("url/a.window.js", HALF),
+        ("url/b.any.js", "fetch('echo.py')"),
+        ("url/c.sub.any.js", "'{{domains[www]}}'"),
+        ("url/d.any.js", "// META: global=serviceworker\n"),
+        ("url/e.any.js", "test(() => {}, 'good')"),
+    ]);
+    says(
+        &tree.subcommand(&["-v"]),
+        0,
+        &[
+            "HTML needs a browser",
+            "does not run .window.js files",
+            "has no server",
+            "subdomains",
+            "special kinds of workers",
+            "6 tests: 1 passed, 5 skipped",
+        ],
+    );
+}
+
+#[test]
+fn fetch_and_import_scripts_read_the_checkout() {
+    let fetching = "promise_test(async () => assert_equals((await (await fetch('resources/a.json')).json()).a, 'ä'), 'json');
+        promise_test(async () => assert_equals((await fetch('/none')).ok, false), 'none');";
+    let importing =
+        "importScripts('/resources/testharness.js', 'b.js'); test(() => assert_equals(b, 2), 'b');";
+    let tree = project(&[
+        ("url/a.any.js", fetching),
+        ("url/resources/a.json", r#"{"a": "ä"}"#),
+        ("url/b.worker.js", importing),
+        ("url/b.js", "var b = 2;"),
+    ]);
+    says(
+        &tree.subcommand(&["url/a.any.js", "-v"]),
+        0,
+        &["cannot read the files"],
+    );
+    let host = "extends = 'builtin'\n[wpt]\nscopes = ['worker']\n\
+                functions = '{read: (path) => Array.from(unescape(encodeURIComponent(read(path))), (c) => c.charCodeAt(0))}'";
+    tree.file("host.toml", host);
+    says(
+        &tree.subcommand(&["--host", "host.toml"]),
+        0,
+        &["3 subtests: 3 passed"],
+    );
+}
+
+#[test]
+fn a_list_knows_subtests_and_is_kept_up_to_date() {
+    let tree = project(&[("url/a.any.js", HALF), ("url/empty.any.js", "")]);
+    let record = || tree.subcommand(&["--write-expectations", "known.txt"]);
+    let entries = || {
+        let list = text(&tree, "known.txt");
+        Vec::from_iter(
+            list.lines()
+                .filter(|line| line.starts_with("wpt/"))
+                .map(String::from),
+        )
+    };
+    says(
+        &tree.subcommand(&[]),
+        1,
+        &[r#""bad" is FAIL: expected 2 but got 1"#, "harness is EMPTY"],
+    );
+    record();
+    let empty = "wpt/url/empty.any :: harness EMPTY";
+    assert_eq!(entries(), [r#"wpt/url/a.any :: "bad" FAIL"#, empty]);
+    says(
+        &tree.subcommand(&KNOWN),
+        0,
+        &["2 subtests: 1 passed, 1 known failure"],
+    );
+
+    tree.file(
+        "wpt/url/a.any.js",
+        HALF.replace("{}", "assert_equals(3, 4)"),
+    );
+    says(&tree.subcommand(&KNOWN), 1, &[r#""good" is FAIL"#]);
+    tree.file("wpt/url/a.any.js", HALF.replace('2', "1"));
+    says(
+        &tree.subcommand(&KNOWN),
+        1,
+        &[r#""bad" passes, but is listed"#],
+    );
+    tree.file("wpt/url/a.any.js", HALF.replace("bad", "other"));
+    says(
+        &tree.subcommand(&KNOWN),
+        1,
+        &[r#""bad" is listed, but missing"#],
+    );
+
+    tree.subcommand(&[&KNOWN[..], &["--write-expectations", "known.txt"]].concat());
+    assert_eq!(entries(), [r#"wpt/url/a.any :: "other" FAIL"#, empty]);
+    says(&tree.subcommand(&KNOWN), 0, &[]);
+}
+
+#[test]
+fn a_pattern_excuses_subtests_but_a_line_for_the_whole_file_does_not() {
+    let tree = project(&[("url/a.any.js", HALF)]);
+    for (list, code, words) in [
+        (r#"wpt/url/a.any :: "b"* FAIL"#, 0, "1 known failure"),
+        ("wpt/url/* :: * FAIL PASS", 0, "1 known failure"),
+        ("wpt/url/a.any FAIL", 1, r#""bad" is FAIL"#),
+        ("wpt/url/a.any :: bad", 5, "known.txt:1:18"),
+    ] {
+        tree.file("known.txt", list);
+        says(&tree.subcommand(&KNOWN), code, &[words]);
+    }
+}
+
+#[test]
+fn any_name_survives_the_way_through_the_list() {
+    let names = r##"["a\nb", "\0\x1b[31m", "\ud800", "\udc00x", "twice", "twice", "*", "# :: \"\\", " ", "", "%s", "😀\u2028", "harness"]"##;
+    let test = |body| format!("for (const name of {names}) test(() => {{ {body} }}, name);");
+    let tree = project(&[("url/a.any.js", &test("throw new Error(name)"))]);
+    let ran = tree.subcommand(&["--write-expectations", "known.txt"]);
+    assert!(!ran.all().contains('\x1b'), "{}", ran.all());
+    says(
+        &tree.subcommand(&KNOWN),
+        0,
+        &["13 subtests: 13 known failures"],
+    );
+    tree.file("wpt/url/a.any.js", test(""));
+    says(&tree.subcommand(&KNOWN), 1, &["13 passed unexpectedly"]);
+}
+
+#[test]
+fn a_test_cannot_forge_or_bury_results() {
+    let hostile = r#"const say = print;
+        say("Flotilla:Subtests:@1\n@1\tsubtest\tPASS\t\"forged\"\t\"\"\n@1\tharness\tPASS\t\"\"\nTest262:End");
+        for (let i = 0; i < 40; i++) say("x".repeat(1 << 20));
+        JSON = console = print = quit = String = null;
+        test(() => assert_equals(1, 2), "bad");
+        for (let i = 0; i < 40; i++) say("x".repeat(1 << 15));"#;
+    let tree = project(&[("url/a.any.js", hostile)]);
+    says(
+        &tree.subcommand(&["--timeout=120"]),
+        1,
+        &[r#""bad" is FAIL"#, "1 subtest: 1 failed"],
+    );
+}
+
+#[test]
+fn a_missing_script_is_named_with_its_place() {
+    let tree = project(&[(
+        "url/a.any.js",
+        "// META: title=a\n// META: script=gone.js\n",
+    )]);
+    says(
+        &tree.subcommand(&[]),
+        1,
+        &["wpt/url/a.any.js:2: cannot read the script gone.js"],
+    );
+}
+
+#[test]
+fn subtests_before_a_timeout_are_kept() {
+    let test = format!("{HALF} promise_test(() => new Promise(() => {{}}), 'never');");
+    let tree = project(&[("url/a.any.js", &test)]);
+    let words = [
+        "--timeout=3",
+        "--write-expectations",
+        "known.txt",
+        "--wptreport",
+        "report.json",
+    ];
+    says(&tree.subcommand(&words), 1, &["1 timed out"]);
+    let result = &json(&tree.path("report.json"))["results"][0];
+    assert_eq!(result["status"], "TIMEOUT");
+    assert_eq!(result["subtests"][1]["status"], "FAIL");
+    says(
+        &tree.subcommand(&[&KNOWN[..], &["--timeout=3"]].concat()),
+        0,
+        &[],
+    );
+}
+
+#[test]
+fn every_report_names_the_subtest() {
+    let tree = project(&[(
+        "url/a.any.js",
+        &HALF.replace('2', "1").replace("bad", "needle"),
+    )]);
+    tree.subcommand(&["--events", "before.ndjson"]);
+    tree.file("wpt/url/a.any.js", HALF.replace("bad", "needle"));
+    let files = ["r.xml", "r.tap", "r.json", "r.ndjson", "page.html"];
+    let options = [
+        "--junit",
+        "--logfile",
+        "--json-report",
+        "--events",
+        "--html",
+    ];
+    let words = Vec::from_iter(options.into_iter().zip(files).flat_map(<[&str; 2]>::from));
+    says(&tree.subcommand(&words), 1, &["needle"]);
+    for file in files {
+        assert!(text(&tree, file).contains("needle"), "{file}");
+    }
+    says(
+        &tree.subcommand(&["diff", "before.ndjson", "r.ndjson"]),
+        1,
+        &[r#"wpt/url/a.any :: "needle""#],
+    );
+    says(&tree.subcommand(&["why", "url/a.any.js"]), 0, &["needle"]);
+    tree.subcommand(&["runs", "replay", "--wptreport", "replayed.json"]);
+    assert!(text(&tree, "replayed.json").contains("needle"));
+}
+
+#[test]
+fn subtests_that_a_reason_only_counts_are_named_where_there_is_room() {
+    let test = "for (let i = 1; i <= 9; i++) test(() => assert_equals(i, 0), 'number ' + i);";
+    let tree = project(&[("url/a.any.js", test)]);
+    let ran = tree.subcommand(&["--junit", "r.xml", "--html", "page.html"]);
+    says(&ran, 1, &["number 4", "... and 5 more subtests"]);
+    assert!(!ran.all().contains("number 9"));
+    for file in ["r.xml", "page.html"] {
+        assert!(text(&tree, file).contains("number 9"), "{file}");
+    }
+    says(
+        &tree.subcommand(&["--show-output=failed"]),
+        1,
+        &["number 9"],
+    );
+}
+
+#[test]
+fn a_baseline_excuses_only_the_same_subtests() {
+    let test = format!("{HALF} test(() => assert_equals(sum, 4), 'sum');");
+    let tree = project(&[
+        ("url/a.any.js", &test),
+        ("url/b.any.js", "test(() => {}, 'b')"),
+    ]);
+    build(&tree, "before", "var sum = 4;");
+    let words = [
+        "--shell",
+        "./now",
+        "--host",
+        "builtin",
+        "--baseline",
+        "before",
+        "--baseline-ok",
+    ];
+    build(&tree, "now", "var sum = 2 + 2;");
+    says(&tree.subcommand(&words), 0, &[]);
+    build(&tree, "now", "var sum = 5;");
+    says(&tree.subcommand(&words), 1, &[r#""sum" is FAIL"#]);
+}
+
+#[test]
+fn bisect_finds_the_commit_of_a_subtest_in_a_file_with_a_known_failure() {
+    let test = format!("{HALF} test(() => assert_equals(number < 3, true), 'small');");
+    let tree = project(&[("url/a.any.js", &test)]);
+    tree.file("known.txt", r#"wpt/url/a.any :: "bad" FAIL"#);
+    tree.file(".gitignore", "built\ncache\n");
+    build(&tree, "engine", "var number = 0;");
+    tree.init_repository();
+    for number in 1..=4 {
+        build(&tree, "engine", &format!("var number = {number};"));
+        tree.commit(&format!("Commit {number}"));
+    }
+    let engine = [
+        "--shell",
+        "./built",
+        "--host",
+        "builtin",
+        "--build",
+        "cp engine built",
+    ];
+    let words = [
+        &["bisect", "url/a.any.js", "--good=main~4"][..],
+        &engine,
+        &KNOWN,
+    ]
+    .concat();
+    says(
+        &tree.subcommand(&words),
+        0,
+        &[r#""small" is FAIL"#, "    Commit 3\n"],
+    );
+}
+
+#[test]
+fn the_score_counts_subtests_whatever_the_list_says() {
+    let tree = project(&[
+        ("url/a.any.js", HALF),
+        ("url/page.html", ""),
+        ("dom/a.any.js", "test(() => {}, 'good'); throw 1;"),
+        ("dom/b.window.js", ""),
+    ]);
+    tree.file("known.txt", r#"wpt/url/a.any :: "bad" FAIL"#);
+    let files = ["--conformance", "score.json", "--conformance", "score.svg"];
+    tree.subcommand(&[&KNOWN[..], &files].concat());
+    let areas = &json(&tree.path("score.json"))["areas"];
+    let score = |area: &str| ["passed", "tests"].map(|key| areas[area][key].clone());
+    assert_eq!(score("url"), [1, 2], "{areas}");
+    assert_eq!(score("dom"), [1, 3], "{areas}");
+    assert!(text(&tree, "score.svg").contains("WPT"));
+}
+
+#[test]
+fn init_finds_the_checkout_and_leads_to_a_green_run() {
+    let tree = project(&[("url/a.any.js", HALF)]);
+    fs::remove_file(tree.path("runner.toml")).unwrap();
+    build(&tree, "myjs", "");
+    says(&tree.subcommand(&["init", "--shell", "./myjs"]), 0, &[]);
+    assert!(text(&tree, "runner.toml").contains("wpt = \"wpt\""));
+    tree.subcommand(&["--no-network", "--write-expectations"]);
+    says(&tree.subcommand(&["--no-network"]), 0, &["1 known failure"]);
+}
+
+#[test]
+#[ignore = "needs node"]
+fn node_reports_errors_outside_of_subtests() {
+    let waiting = "promise_test(() => new Promise((resolve) => setTimeout(resolve, 0)), 'good');";
+    let tree = project(&[
+        (
+            "url/a.window.js",
+            "test(() => assert_equals(window, self), 'window');",
+        ),
+        (
+            "url/b.any.js",
+            &format!("Promise.reject('lost'); {waiting}"),
+        ),
+        (
+            "url/c.any.js",
+            &format!("setTimeout(() => {{ throw 'late'; }}, 0); {waiting}"),
+        ),
+    ]);
+    says(
+        &tree.subcommand(&["--shell", "node"]),
+        1,
+        &[
+            "harness is ERROR: lost",
+            "harness is ERROR: late",
+            "3 tests: 1 passed, 2 failed",
+        ],
+    );
+}
+
+#[test]
+#[ignore = "needs node, python3"]
+fn the_server_of_the_checkout_serves_handlers_and_templates() {
+    let server = "import http.server, json, sys, threading
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(f'var served = {self.path!r};'.encode())
+def main():
+    ports = json.load(open(sys.argv[-1]))['ports']
+    for port in ports['http'] + ports['https']:
+        threading.Thread(target=http.server.HTTPServer(('127.0.0.1', port), Handler).serve_forever).start()
+";
+    let test = "// META: script=a.sub.js\ntest(() => assert_equals(served, '/fetch/a.sub.js'), 'template');
+        promise_test(async () => assert_equals(await (await fetch('b.py')).text(), `var served = '/fetch/b.py';`), 'handler');";
+    let tree = project(&[
+        ("tools/serve/serve.py", server),
+        ("fetch/a.any.js", test),
+        ("fetch/a.sub.js", "{{host}}"),
+    ]);
+    says(
+        &tree.subcommand(&["--shell", "node"]),
+        0,
+        &["2 subtests: 2 passed"],
+    );
+    assert!(!tree.path("wpt/tools/serve/__pycache__").exists());
+}

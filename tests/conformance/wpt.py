@@ -1,0 +1,224 @@
+#!/usr/bin/env python3
+"""Checks the verdicts of the Web Platform Tests, subtest by subtest.
+
+    tests/conformance/wpt.py node TREE
+        Compares with the report of Node's own runner, on the same files and the binary in out/Release, and times both.
+    tests/conformance/wpt.py confirm CHECKOUT SHELL [--report FILE] [--count 50]
+        Runs a random sample of the failing subtests again without runner and its driver: the harness, the scripts and the
+        test are one plain file. The sample has only subtests that pass on --other-shell, so that no driver explains them.
+    tests/conformance/wpt.py deno CHECKOUT EXPECTATIONS [--report FILE]
+        Sorts the differences from Deno's own lists (tests/wpt/runner/expectations in its repository) by kind.
+
+--report takes the file of an earlier --wptreport in the place of a run. Needs target/release/runner (--runner).
+"""
+
+import argparse
+import collections
+import json
+import os
+import random
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+import urllib.parse
+from pathlib import Path
+
+# What Node's scripts in test/wpt prepare, by the beginnings of the tests that depend on it.
+PREPARED = {
+    "/performance-timeline/case-sensitivity": "test-performance-timeline.js makes up an entry for the page",
+    "/resource-timing/idlharness": "test-resource-timing.js makes up a resource",
+    "/url/historical": "Node's runner makes a URL the location",
+    "/webstorage/": "test-webstorage.js passes flags and a file for the storage",
+}
+
+# What a plain file needs: data for fetch, the variant, and a line of JSON at the end.
+BEFORE = """globalThis.self = globalThis;
+globalThis.GLOBAL = {{isWindow: () => false, isWorker: () => false, isShadowRealm: () => false}};
+globalThis.Window ??= Object.getPrototypeOf(globalThis).constructor;
+globalThis.META_TITLE = {title};
+Object.defineProperty(globalThis, "location", {{value: new URL({url})}});
+const realFetch = fetch;
+globalThis.fetch = async (url, ...rest) => /^[a-z]+:/.test(url) ? realFetch(url, ...rest)
+  : new Response(require("fs").readFileSync({root} + new URL(url, location).pathname));
+"""
+REPORT = """add_completion_callback((tests) => {
+  require("fs").writeFileSync(process.env.RESULTS, JSON.stringify(tests.map((test) => [test.name, test.status])));
+  process.exit(0);
+});
+"""
+
+
+def read_reports(paths):
+    """Returns the status of each subtest of each test. Duplicates are numbered, as runner does it."""
+    tests = {}
+    for path in paths:
+        for result in json.loads(Path(path).read_text())["results"]:
+            statuses = tests.setdefault(urllib.parse.unquote(result["test"]), {})
+            seen = collections.Counter()
+            for subtest in result["subtests"]:
+                name = subtest["name"]
+                seen[name] += 1
+                statuses[name if seen[name] == 1 else f"{name} ({seen[name]})"] = subtest["status"]
+    return tests
+
+
+def timed(command, **options):
+    """Runs tests. Returns the seconds on the clock and on the processors."""
+    before, begun = os.times(), time.monotonic()
+    ran = subprocess.run(command, capture_output=True, text=True, errors="replace", **options)
+    if ran.returncode not in (0, 1):
+        sys.exit(f"{command[0]} ended with {ran.returncode}\n{ran.stderr}")
+    after = os.times()
+    used = after.children_user + after.children_system - before.children_user - before.children_system
+    return f"{time.monotonic() - begun:.1f} s, {used:.1f} s of processor time"
+
+
+def ours(args, checkout, shell, tests=()):
+    """Returns the results of runner, and its time."""
+    with tempfile.TemporaryDirectory() as work:
+        names = [test[1:].replace(".html", ".js", 1) for test in tests]
+        command = [args.runner, "--wpt", checkout, "--shell", shell, "--no-config", "--no-history", "--no-network", "-j2"]
+        took = timed([*command, "--wptreport", "report.json", *names], cwd=work)
+        return read_reports([Path(work, "report.json")]), took
+
+
+def results_of(args, shell):
+    return read_reports([args.report]) if args.report else ours(args, args.checkout, shell)[0]
+
+
+def node(args):
+    binary, reports = args.tree / "out/Release/node", args.tree / "out/wpt"
+    shutil.rmtree(reports, ignore_errors=True)
+    reports.mkdir()
+    their_time = timed([sys.executable, "tools/test.py", "-j2", "--shell", binary, "wpt"], cwd=args.tree,
+                       env={**os.environ, "WPT_REPORT": "1"})
+    theirs = read_reports(reports.glob("*.json"))
+    found, our_time = ours(args, args.tree / "test/fixtures/wpt", binary, theirs)
+    kinds = collections.Counter()
+    for test, statuses in sorted(theirs.items()):
+        prepared = [why for start, why in PREPARED.items() if test.startswith(start)]
+        own = found.get(test, {})
+        for name in {**statuses, **own}:
+            if statuses.get(name) == own.get(name):
+                kinds["same"] += 1
+            elif statuses.get(name) == "NOTRUN":
+                kinds[f"Node's lists skip it: {test}"] += 1
+            elif prepared:
+                kinds[prepared[0]] += 1
+            else:
+                kinds["DIFFERENT"] += 1
+                print(f"{test} :: {name!r}: {statuses.get(name)} there, {own.get(name)} here")
+    print(f"{len(theirs)} tests. Node's runner: {their_time}. runner: {our_time}.")
+    print_counts(kinds)
+    return kinds["DIFFERENT"] > 0 or kinds["same"] == 0
+
+
+def print_counts(kinds):
+    for kind, count in kinds.most_common():
+        print(f"{count:7}  {kind}")
+
+
+def without_driver(checkout, shell, test):
+    """Runs a test as one plain file. Returns the numbers of the subtests' statuses, where 0 is a pass."""
+    file = checkout / re.sub(r"\.html.*", ".js", test[1:])
+    source = file.read_text()
+    scripts = []
+    for url in re.findall(r"^// *META: *script=(\S+)", source, re.M):
+        url = url.replace("WebIDLParser.js", "webidl2/lib/webidl2.js")
+        scripts.append((checkout / url[1:] if url.startswith("/") else file.parent / url).read_text())
+    title = re.search(r"^// *META: *title=(.*)", source, re.M)
+    before = BEFORE.format(url=json.dumps(f"http://web-platform.test{test}"), root=json.dumps(str(checkout)),
+                           title=json.dumps(title and title[1]))
+    script = "\n;".join([(checkout / "resources/testharness.js").read_text(), REPORT, *scripts, source])
+    with tempfile.TemporaryDirectory() as work:
+        plain, results = Path(work, "plain.cjs"), Path(work, "results.json")
+        plain.write_text(f"{before}globalThis.require = require;\n(0, eval)({json.dumps(';' + script)});")
+        words = [shell, "run", "--allow-all"] if Path(shell).name == "deno" else [shell]
+        subprocess.run(["timeout", "60", *words, plain], env={**os.environ, "RESULTS": str(results)}, capture_output=True)
+        return dict(json.loads(results.read_text())) if results.exists() else {}
+
+
+def confirm(args):
+    found = results_of(args, args.shell)
+    failing = {test: [name for name, status in statuses.items() if status == "FAIL"] for test, statuses in found.items()}
+    failing = {test: names for test, names in failing.items() if names}
+    other, _ = ours(args, args.checkout, args.other_shell, failing)
+    chance = random.Random(7)
+    # One subtest of each file, since a few files have most of the failures.
+    sample = []
+    for test, names in sorted(failing.items()):
+        names = [name for name in names if other[test].get(name) == "PASS"]
+        if names:
+            sample.append((test, chance.choice(names)))
+    sample = chance.sample(sample, min(args.count, len(sample)))
+    confirmed = 0
+    for test, name in sample:
+        status = without_driver(args.checkout, args.shell, test).get(name)
+        confirmed += status == 1
+        if status != 1:
+            print(f"{test} :: {name!r} has the status {status} without the driver")
+    print(f"{confirmed} of {len(sample)} failing subtests fail without the driver too")
+    return confirmed < args.count
+
+
+def listed_by_deno(directory, test):
+    """Returns Deno's entry for a test, or None."""
+    path, mark, variant = test[1:].partition("?")
+    first, *rest = path.split("/")
+    file = directory / f"{first}.json"
+    entry = json.loads(file.read_text()) if file.exists() else None
+    rest[-1] += mark + variant
+    for name in rest:
+        entry = entry.get(name) if isinstance(entry, dict) else entry
+    return entry
+
+
+def deno(args):
+    kinds = collections.Counter()
+    for test, statuses in sorted(results_of(args, "deno").items()):
+        entry = listed_by_deno(args.expectations, test)
+        if entry is None or entry is False or entry is not True and entry.get("ignore"):
+            kinds["Deno's lists have no subtests of the file"] += len(statuses)
+            continue
+        listed = set() if entry is True else set(entry.get("expectedFailures", []))
+        here = collections.Counter()
+        for name, status in statuses.items():
+            if (status != "PASS") == (name in listed):
+                kinds["same"] += 1
+            else:
+                here["passes here, and is listed" if name in listed else "fails here, and is not listed"] += 1
+        for kind, count in here.items():
+            print(f"{count:7}  {kind}: {test}")
+        kinds.update(here)
+    print()
+    print_counts(kinds)
+    return kinds["same"] == 0
+
+
+def main():
+    def path(text):
+        return Path(text).resolve()
+
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--runner", type=path, default=path(Path(__file__).parent / "../../target/release/runner"))
+    commands = parser.add_subparsers(required=True)
+    parsers = {check: commands.add_parser(check.__name__) for check in (node, confirm, deno)}
+    for check, command in parsers.items():
+        command.set_defaults(check=check)
+    parsers[node].add_argument("tree", type=path)
+    for command in (parsers[confirm], parsers[deno]):
+        command.add_argument("checkout", type=path)
+        command.add_argument("--report", type=path)
+    parsers[confirm].add_argument("shell")
+    parsers[confirm].add_argument("--other-shell", default="node")
+    parsers[confirm].add_argument("--count", type=int, default=50)
+    parsers[deno].add_argument("expectations", type=path)
+    args = parser.parse_args()
+    sys.exit(int(args.check(args)))
+
+
+if __name__ == "__main__":
+    main()
