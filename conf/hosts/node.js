@@ -166,7 +166,9 @@ function install(global, context, file) {
   };
   const source = Reflect.getPrototypeOf(WebAssembly.Module);
   if (source !== Function.prototype) $262.AbstractModuleSource = source;
-  define(global, "print", (text) => say(1, `${text}\n`));
+  // What a warm test prints after its answer would be taken for the words of a later one.
+  const owner = realm;
+  define(global, "print", (text) => { if (realm === owner) say(1, `${text}\n`); });
   define(global, "$262", $262);
   return $262;
 }

@@ -29,6 +29,9 @@
 
   if (plan.trial) {
     evaluate([{ path: "", text: "var trial = 1;" }], function (error) { throw error; });
+    if (host.read && typeof (host.read(plan.root + plan.harness) || "")[0] !== "number") {
+      throw new Error("the function `read` of [wpt] does not return the bytes of a file");
+    }
     if (scope.trial === 1) write(plan.trial);
     return;
   }
@@ -44,9 +47,17 @@
     return (code > 15 ? hex(code >> 4) : "") + DIGITS[code & 15];
   }
 
+  function describe(value) {
+    try {
+      return toText(value);
+    } catch (error) {
+      return "a value that has no text";
+    }
+  }
+
   // Returns a text in quotes, in ASCII. A lone surrogate is written as testharness.js writes it.
   function quoted(value, maxLength) {
-    var text = value === null || value === undefined ? "" : toText(value);
+    var text = value === null || value === undefined ? "" : describe(value);
     var result = '"';
     for (var i = 0; i < text.length && i < maxLength; i++) {
       var code = codeAt(text, i);
@@ -108,7 +119,7 @@
 
   // Returns the bytes of a file of the checkout, or null.
   function read(path) {
-    if (!host.read) finish("skip\t" + quoted("the host cannot read the files that a test fetches", 100));
+    if (!host.read) finish("skip\t" + quoted("the host cannot read the files that the test fetches; see 'runner help wpt'", 100));
     try {
       return host.read(plan.root + decodeURIComponent(path.replace(/[?#].*/, "")));
     } catch (error) {
@@ -184,8 +195,13 @@
     add_result_callback(function (test) {
       write(mark + "\tsubtest\t" + SUBTEST[test.status] + "\t" + quoted(test.name, 10000) + "\t" + quoted(test.message, 1000));
     });
-    add_completion_callback(function (_, harness) { finishHarness(HARNESS[harness.status], harness.message); });
-    var onError = function (error) { listeners.error({ message: toText(error), error: error }); };
+    add_completion_callback(function (_, harness) {
+      var report = function () { finishHarness(HARNESS[harness.status], harness.message); };
+      // A runtime tells of a rejected promise only after the promise jobs. The harness then changes its status.
+      if (setTimer) setTimer(report, 0);
+      else report();
+    });
+    var onError = function (error) { listeners.error({ message: describe(error), error: error }); };
     listenForErrors(onError, function (reason) { listeners.unhandledrejection({ reason: reason }); });
     stay();
     evaluate(plan.scripts, onError);

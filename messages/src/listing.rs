@@ -246,14 +246,18 @@ pub trait ListRunner: fmt::Debug + Send + Sync {
     fn run(&self, command: &ListCommand) -> Result<ListOutput, StartError>;
 
     /// Starts a command as a [warm engine](crate::warm), and gives it these files in turn. Returns the output of each, and
-    /// last that of the engine's end. The limits of the command hold for each file.
+    /// last that of the engine's end. The limits of the command hold for each file. A file is taken only after the one
+    /// before has run, so all may have one path.
     ///
     /// # Errors
     /// The reason why a file has no output.
-    fn run_warm(&self, _: &ListCommand, _files: &[PathBuf]) -> Result<Vec<Output>, StartError> {
+    fn run_warm(&self, _: &ListCommand, _files: WarmFiles<'_>) -> Result<Vec<Output>, StartError> {
         Err("cannot be checked in the sandbox".into())
     }
 }
+
+/// The files for a warm engine. Each is written when it is taken.
+pub type WarmFiles<'a> = &'a mut dyn Iterator<Item = std::io::Result<PathBuf>>;
 
 /// The reason why a test is skipped. Formats as `rule 'a*' (ALWAYS), test/s/s.status:3`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -7,6 +7,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::Verdict;
 use crate::name::quote;
 use crate::outcome::Outcome;
 
@@ -65,6 +66,8 @@ impl fmt::Display for SubtestStatus {
 
 /// The word for the harness in the place of a subtest's name.
 pub const HARNESS_WORD: &str = "harness";
+/// The word by which a list allows a subtest to have no result.
+pub const MISSING_WORD: &str = "MISSING";
 
 /// The result of a subtest, or of the harness.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,6 +87,18 @@ impl Subtest {
     pub fn label(&self) -> String {
         self.name.as_deref().map_or(HARNESS_WORD.into(), quote)
     }
+
+    /// Returns the verdict that the subtest would have as a test of its own.
+    pub fn verdict(&self) -> Verdict {
+        let outcome = match self.status {
+            SubtestStatus::Pass => Outcome::Pass,
+            _ => Outcome::Fail,
+        };
+        Verdict {
+            outcome,
+            as_expected: self.as_expected,
+        }
+    }
 }
 
 /// All results of one run of a file.
@@ -91,7 +106,7 @@ impl Subtest {
 pub struct Subtests {
     /// The subtests in the order of their ends, and last the harness, unless the process has crashed or timed out.
     pub results: Vec<Subtest>,
-    /// The [labels](SubtestRule::label) of the rules that expect a failure of a subtest which has not ended.
+    /// The [labels](SubtestRule::label) of the rules that must match, and do not.
     pub missing: Vec<String>,
     /// What the outcome of the file would be if all subtests were as expected: PASS, CRASH or TIMEOUT.
     pub process: Outcome,
@@ -106,6 +121,12 @@ impl Subtests {
     /// Returns the result of the harness, unless the process has crashed or timed out.
     pub fn harness(&self) -> Option<&Subtest> {
         self.results.last().filter(|result| result.name.is_none())
+    }
+
+    /// Whether the harness has ended without an error, so that no subtest can be lacking.
+    pub fn is_complete(&self) -> bool {
+        self.harness()
+            .is_some_and(|harness| harness.status == SubtestStatus::Pass)
     }
 
     /// Returns the results that are not as expected.

@@ -9,7 +9,7 @@ use std::num::NonZeroU32;
 use serde::{Deserialize, Serialize};
 
 use crate::untrusted::{SHORT, untrusted_text};
-use crate::{Arg, Recipe};
+use crate::{Arg, Output, Recipe};
 
 /// The beginning of each answer.
 const ANSWER: &[u8] = b"Flotilla:Done:";
@@ -72,7 +72,7 @@ impl WarmError {
 /// # Errors
 /// [`WarmError::WrongAnswer`] if the answer is that of another test, or if anything follows it.
 pub fn parse_answer(stdout: &[u8], number: u32) -> Result<Option<(&[u8], i32)>, WarmError> {
-    let Some(start) = stdout.windows(ANSWER.len()).position(|text| text == ANSWER) else {
+    let Some(start) = answer_start(stdout) else {
         return Ok(None);
     };
     let (own, answer) = stdout.split_at(start);
@@ -87,6 +87,20 @@ pub fn parse_answer(stdout: &[u8], number: u32) -> Result<Option<(&[u8], i32)>, 
             printed: untrusted_text(answer, SHORT),
         }),
     }
+}
+
+/// Returns what is wrong with the way in which an engine has ended after its input, if anything. The text reads well after
+/// "the warm engine ".
+pub fn end_problem(end: &Output) -> Option<String> {
+    if !end.exit.success() {
+        let said = untrusted_text(end.stderr.bytes.trim_ascii(), SHORT);
+        return Some(format!("ended with {} after its tests: {said}", end.exit));
+    }
+    answer_start(&end.stdout.bytes).map(|_| "answered once more after its last test".into())
+}
+
+fn answer_start(stdout: &[u8]) -> Option<usize> {
+    stdout.windows(ANSWER.len()).position(|text| text == ANSWER)
 }
 
 /// Parses `NUMBER:CODE`. Returns `None` for any other text, and for another number.

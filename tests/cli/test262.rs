@@ -806,12 +806,22 @@ fn reports_name_halves() {
 fn one_mode_runs_each_file_once_and_writes_nothing_of_the_other_mode() {
     let tree = checkout();
     let tests = ["fail", "only-strict", "pass"].map(|name| format!("built-ins/Array/{name}"));
-    let mut words = vec!["--one-mode", "--write-expectations=known.txt"];
+    let list = tree.path("known.txt").display().to_string();
+    let mut words = vec!["--one-mode", "--write-expectations", &list];
     words.extend(tests.iter().map(String::as_str));
     let (ran, found) = outcomes(&tree, &words);
     let strict: Vec<bool> = found.keys().map(|name| name.ends_with(" strict")).collect();
     assert_eq!(strict, [false, true, false], "{}", ran.all());
     support::says(&ran, 1, &["+ test262/built-ins/Array/fail default FAIL"]);
+
+    // What a list knows of the other mode is not lost.
+    tree.file("known.txt", "test262/built-ins/Array/fail FAIL\n");
+    outcomes(&tree, &words);
+    support::says(
+        &tree.run(&[&tests[0], "--expectations", &list]),
+        0,
+        &["2 known failures"],
+    );
 }
 
 #[test]
@@ -826,7 +836,7 @@ fn the_projects_list_is_written_without_its_name_and_takes_over_an_imported_one(
         "test262/test/built-ins/Array/fail.js:4: Test262Error: no\n\
          test262/test/built-ins/Array/fail.js:4: strict mode: Test262Error: no\n",
     );
-    tree.file("own.txt", "# Ours.\n");
+    tree.file("own.txt", "# Ours.\ntest262/built-ins/* SLOW\n");
     lists("'test262_errors.txt', 'own.txt'");
     support::says(
         &run(&["--write-expectations"]),

@@ -224,8 +224,9 @@ fn a_known_failure_counts_if_the_warm_engine_names_its_error() {
     let ran = run_warm(&tree, &[&known[..], &["--warm-check=100"]].concat());
     says(
         &ran,
-        1,
+        5,
         &[
+            "proof of the warm verdicts",
             "Warm running was ended: test262/own/t3",
             "1 passed unexpectedly",
         ],
@@ -314,8 +315,9 @@ fn check_real_engine(shell: &Path, warm_tests: &[&str]) {
     let checked = tree.subcommand(&["host", "check", shell.to_str().unwrap()]);
     says(&checked, 0, &["yes  --warm: no state passes"]);
 
-    verdicts(&tree, shell, &["--write-expectations=known.txt"]);
-    let known = "--expectations=known.txt";
+    let list = tree.path("known.txt").display().to_string();
+    verdicts(&tree, shell, &["--write-expectations", &list]);
+    let known = &format!("--expectations={list}");
     let (cold, _) = verdicts(&tree, shell, &[known]);
     let (warm, is_warm) = verdicts(&tree, shell, &[known, "--warm=10", "--warm-check=0"]);
     assert_eq!(cold, warm);
@@ -407,5 +409,22 @@ fn the_programs_of_quickjs_run_all_tests_and_init_prefers_them() {
             let line = lines.iter().find(|line| line.starts_with(&start)).unwrap();
             assert_eq!(line.ends_with(": pass"), passes, "{line}");
         }
+    }
+}
+
+#[test]
+fn an_engine_that_does_not_end_well_leaves_its_verdicts_unproved() {
+    for (end, words) in [
+        ("echo leak >&2; exit 23", "exit code 23"),
+        ("echo Flotilla:Done:1:1", "answered once more"),
+        ("exec tail -f /dev/null", "did not end with its input"),
+    ] {
+        let tree = with(&["true"]);
+        edit_host(&tree, "done'''", &format!("done; {end}'''"));
+        says(
+            &run_warm(&tree, &["--warm=10", "--warm-check=0"]),
+            5,
+            &[words],
+        );
     }
 }

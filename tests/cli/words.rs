@@ -73,16 +73,12 @@ fn no_report_overwrites_a_file_of_a_suite() {
         "--write-expectations",
         "--ci-test-completion",
     ] {
-        says(
-            &tree.subcommand(&[option, test]),
-            2,
-            &["it is a file of the suite mjsunit"],
-        );
-        says(
-            &tree.subcommand(&[option, "mjsunit"]),
-            2,
-            &["it is a suite"],
-        );
+        let [of_file, of_suite] = match option {
+            "--write-expectations" => ["which names tests"; 2],
+            _ => ["it is a file of the suite mjsunit", "it is a suite"],
+        };
+        says(&tree.subcommand(&[option, test]), 2, &[of_file]);
+        says(&tree.subcommand(&[option, "mjsunit"]), 2, &[of_suite]);
     }
     assert_eq!(fs::read(tree.path(test)).unwrap(), before);
 

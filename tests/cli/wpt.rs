@@ -152,11 +152,57 @@ fn a_list_knows_subtests_and_is_kept_up_to_date() {
 }
 
 #[test]
+fn a_known_error_excuses_no_earlier_one_and_erases_no_line() {
+    let test = |ended: usize| {
+        format!("for (const name of 'abc'.slice(0, {ended})) test(() => {{}}, name); throw 1;")
+    };
+    let tree = project(&[("url/a.any.js", &test(2))]);
+    let update = [&KNOWN[..], &["--write-expectations", "known.txt"]].concat();
+    tree.file("known.txt", "wpt/url/a.any :: \"c\" FAIL  # bug 1\n");
+    tree.subcommand(&update);
+    assert_eq!(
+        text(&tree, "known.txt"),
+        "wpt/url/a.any :: \"c\" FAIL MISSING  # bug 1\nwpt/url/a.any :: \"b\" PASS\nwpt/url/a.any :: harness ERROR\n"
+    );
+    says(&tree.subcommand(&KNOWN), 0, &[]);
+    tree.file("wpt/url/a.any.js", test(1));
+    says(
+        &tree.subcommand(&KNOWN),
+        1,
+        &[r#""b" is listed, but missing"#],
+    );
+}
+
+#[test]
+fn a_skip_by_the_driver_hides_no_failure() {
+    let tree = project(&[("url/a.any.js", &format!("{HALF} fetch('data.json');"))]);
+    says(
+        &tree.subcommand(&["--write-expectations", "known.txt"]),
+        1,
+        &[],
+    );
+    says(&tree.subcommand(&KNOWN), 0, &["1 skipped"]);
+}
+
+#[test]
+fn a_list_takes_a_file_for_all_its_variants() {
+    let test = format!("// META: variant=?a\n// META: variant=?b\n{HALF}");
+    let tree = project(&[("url/a.any.js", &test)]);
+    tree.file("known.txt", r#"wpt/url/a.any.js :: "bad""#);
+    says(&tree.subcommand(&KNOWN), 0, &["2 known failures"]);
+}
+
+#[test]
 fn a_pattern_excuses_subtests_but_a_line_for_the_whole_file_does_not() {
     let tree = project(&[("url/a.any.js", HALF)]);
     for (list, code, words) in [
         (r#"wpt/url/a.any :: "b"* FAIL"#, 0, "1 known failure"),
         ("wpt/url/* :: * FAIL PASS", 0, "1 known failure"),
+        (
+            "wpt/url/a.any :: \"gone\"\nwpt/url/* :: \"gone\"",
+            1,
+            "listed, but missing",
+        ),
         ("wpt/url/a.any FAIL", 1, r#""bad" is FAIL"#),
         ("wpt/url/a.any :: bad", 5, "known.txt:1:18"),
     ] {
@@ -238,7 +284,7 @@ fn every_report_names_the_subtest() {
         "url/a.any.js",
         &HALF.replace('2', "1").replace("bad", "needle"),
     )]);
-    tree.subcommand(&["--events", "before.ndjson"]);
+    tree.subcommand(&["--json-report", "before.json"]);
     tree.file("wpt/url/a.any.js", HALF.replace("bad", "needle"));
     let files = ["r.xml", "r.tap", "r.json", "r.ndjson", "page.html"];
     let options = [
@@ -254,7 +300,7 @@ fn every_report_names_the_subtest() {
         assert!(text(&tree, file).contains("needle"), "{file}");
     }
     says(
-        &tree.subcommand(&["diff", "before.ndjson", "r.ndjson"]),
+        &tree.subcommand(&["diff", "before.json", "r.json"]),
         1,
         &[r#"wpt/url/a.any :: "needle""#],
     );
@@ -376,7 +422,7 @@ fn node_reports_errors_outside_of_subtests() {
         ),
         (
             "url/b.any.js",
-            &format!("Promise.reject('lost'); {waiting}"),
+            "test(() => {}, 'good'); Promise.reject('lost');",
         ),
         (
             "url/c.any.js",

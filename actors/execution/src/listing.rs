@@ -2,9 +2,9 @@
 
 use std::ffi::OsString;
 use std::fmt;
-use std::path::PathBuf;
 use std::time::Duration;
 
+use flotilla_messages::listing::WarmFiles;
 use flotilla_messages::warm::WarmError;
 use flotilla_messages::{ListCommand, ListOutput, ListRunner, Output, StartError};
 use flotilla_os::process::reaper::ReaperGuard;
@@ -71,7 +71,7 @@ impl ListProcesses {
     fn serve(
         &self,
         command: &ListCommand,
-        files: &[PathBuf],
+        files: WarmFiles<'_>,
         run: &RunId,
     ) -> Result<Vec<Output>, StartError> {
         let limits = Limits {
@@ -86,7 +86,7 @@ impl ListProcesses {
         let mut engine = Resident::start(&self.launcher, launch).map_err(WarmError::from)?;
         let mut outputs = Vec::new();
         for file in files {
-            outputs.push(worker.run_warm(&mut engine, file, limits, &switch)?);
+            outputs.push(worker.run_warm(&mut engine, &file?, limits, &switch)?);
         }
         let end = worker.retire(engine, limits, &switch);
         outputs.push(end.ok_or("does not end with its input")?);
@@ -140,7 +140,7 @@ impl ListRunner for ListProcesses {
     fn run_warm(
         &self,
         command: &ListCommand,
-        files: &[PathBuf],
+        files: WarmFiles<'_>,
     ) -> Result<Vec<Output>, StartError> {
         self.guarded(|run| self.serve(command, files, run))
     }

@@ -8,9 +8,8 @@ use std::time::Duration;
 
 use flotilla_messages::{
     Cases, Comparison, Event, EventKind, FlakyTest, PeerShare, Reporter, RunEnd, StopReason,
-    Summary, TestName, TestReport, Warmth,
+    SubtestStatus, Subtests, Summary, TestName, TestReport, Warmth,
 };
-use flotilla_messages::{SubtestStatus, Subtests};
 
 use crate::console::{Console, Style};
 use crate::context::{BlockCount, Context};
@@ -317,7 +316,7 @@ impl Reporter for Ending {
 
 /// The numbers of a run's subtests. A file passes if its subtests are as expected, so only these show known failures.
 #[derive(Default)]
-struct SubtestCounts {
+pub(crate) struct SubtestCounts {
     passed: u64,
     failed: u64,
     passed_unexpectedly: u64,
@@ -325,7 +324,8 @@ struct SubtestCounts {
 }
 
 impl SubtestCounts {
-    fn note(&mut self, report: &TestReport) {
+    /// Counts the subtests of a test.
+    pub(crate) fn note(&mut self, report: &TestReport) {
         for result in report.subtests().into_iter().flat_map(Subtests::named) {
             let count = match (result.status == SubtestStatus::Pass, result.as_expected) {
                 (true, true) => &mut self.passed,
@@ -338,7 +338,7 @@ impl SubtestCounts {
     }
 
     /// Formats `879 subtests: 819 passed, 60 known failures`; `None` if there are none.
-    fn line(&self) -> Option<String> {
+    pub(crate) fn line(&self) -> Option<String> {
         let counts = [
             (self.passed, "passed"),
             (self.failed, "failed"),

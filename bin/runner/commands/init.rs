@@ -372,7 +372,7 @@ impl Project {
         }
         if self.has_host {
             add(
-                "How test262 runs on it; see `runner host --help`.",
+                "How tests run on it; see `runner host --help`.",
                 format!("host = {HOST:?}"),
             );
         }

@@ -136,6 +136,10 @@ fn of_subtests(subtests: &Subtests, masks: &Masks) -> Symptoms {
     let mut messages = surprises(subtests, false);
     // Asynchronous subtests may end in any order.
     messages.sort_unstable();
+    // An error that comes earlier is another one.
+    if !subtests.is_complete() {
+        messages.push(format!("after {} subtests", subtests.named().count()));
+    }
     let reasons = subtests
         .unexpected()
         .map(|result| masks.apply(&result.message));

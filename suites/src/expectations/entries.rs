@@ -146,7 +146,7 @@ impl Entry {
     }
 
     /// True if the entry applies to all variants and modes.
-    fn is_general(&self) -> bool {
+    pub(super) fn is_general(&self) -> bool {
         self.variant.is_none() && self.half.is_none()
     }
 }
@@ -311,6 +311,12 @@ impl EntryFile {
                     .and_then(|extension| name.strip_suffix(extension))
             {
                 index.add(i, bare, self.literal);
+                // A file of WPT stands for all of its variants.
+                if suite == WPT && !entry.is_pattern() {
+                    index
+                        .prefixes
+                        .extend(['?', '#'].map(|mark| (format!("{bare}{mark}"), i)));
+                }
             }
         }
         index
@@ -371,6 +377,8 @@ pub fn matches_nothing(file: &Path, line: usize, text: &str, condition: &str) ->
 
 /// The suite whose test names are often written without the suite, as paths in its own repository.
 const TEST262: &str = "test262";
+/// The suite whose files may be several tests.
+const WPT: &str = "wpt";
 /// The directories of test262's own tests. In a tree of several suites, they show that a name is about test262.
 pub(super) const TEST262_DIRS: [&str; 8] = [
     "annexB",

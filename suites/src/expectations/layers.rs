@@ -175,7 +175,8 @@ impl Expectations {
         let mut rules = Vec::new();
         for layer in self.layers.iter().filter(|layer| layer.has_subtests()) {
             let mut entries: Vec<&Entry> = layer.matching(test, None).collect();
-            entries.sort_by_key(|entry| entry.line);
+            // A line about this test alone overrides those about many, wherever it stands.
+            entries.sort_by_key(|entry| (!entry.is_pattern(), entry.line));
             rules.extend(entries.iter().filter_map(|entry| entry.subtests.clone()));
         }
         rules

@@ -11,7 +11,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
-use flotilla_messages::SubtestStatus;
 use flotilla_messages::name::{quote, unquote};
 use flotilla_messages::nearest::{hint, nearest};
 use flotilla_messages::untrusted::is_harmful;
@@ -199,8 +198,8 @@ fn entry(line: &str, number: usize) -> Result<Option<Entry>, Problem> {
 /// Adds what a line says after the name, which ends at the byte offset `after`.
 fn with_rest(mut entry: Entry, line: &str, after: usize) -> Result<Entry, Problem> {
     if let Some(SubtestLine { mut rule, .. }) = subtests::read(line, after)? {
-        // Of many files, only some may have such a subtest, and one that may pass is not missed.
-        rule.must_match = !entry.is_pattern() && !rule.statuses.contains(&SubtestStatus::Pass);
+        // Of many files, only some may have such a subtest.
+        rule.must_match &= !entry.is_pattern();
         entry.subtests = Some(rule);
         return Ok(entry);
     }
@@ -356,6 +355,15 @@ impl ListLines {
                 self.untried.insert(index);
             }
         }
+    }
+
+    /// Returns the words of the lines that name a test for both of its modes.
+    pub fn words_for_both_modes(&mut self, test: &str) -> BTreeSet<String> {
+        let entries = self.entries_of(test).into_iter();
+        let entries = entries.map(|index| &self.file.entries[index]);
+        let general = entries.filter(|entry| entry.is_general() && !entry.is_pattern());
+        let words = general.map(|entry| entry.outcomes.to_string().replace(',', ""));
+        words.filter(|words| !words.is_empty()).collect()
     }
 
     /// Notes that a test was skipped.

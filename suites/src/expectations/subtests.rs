@@ -3,7 +3,7 @@
 //! After `::` comes a name in quotes, a pattern of such texts and stars, or the word `harness`. Then come the statuses.
 
 use flotilla_messages::name::unquote;
-use flotilla_messages::subtests::HARNESS_WORD;
+use flotilla_messages::subtests::{HARNESS_WORD, MISSING_WORD};
 use flotilla_messages::{SubtestRule, SubtestStatus};
 
 use crate::syntax::python::Problem;
@@ -14,7 +14,7 @@ pub const SEPARATOR: &str = "::";
 /// A line after its separator.
 #[derive(Debug)]
 pub struct SubtestLine<'a> {
-    /// What it expects. Whether the rule must match is left to the caller.
+    /// What it expects.
     pub rule: SubtestRule,
     /// The comment with the blank before it; empty if there is none.
     pub comment: &'a str,
@@ -35,16 +35,21 @@ pub fn read(line: &str, after: usize) -> Result<Option<SubtestLine<'_>>, Problem
         pieces(rest).map_err(|(at, message)| Problem::new(offset(rest) + at, message))?;
     let (words, comment) = rest.split_at(rest.find('#').unwrap_or(rest.len()));
     let mut statuses = Vec::new();
+    let mut must_match = true;
     for word in words
         .split([' ', '\t', '\r', ','])
         .filter(|word| !word.is_empty())
     {
+        if word.eq_ignore_ascii_case(MISSING_WORD) {
+            must_match = false;
+            continue;
+        }
         let Some(status) = SubtestStatus::named(word) else {
             let known = SubtestStatus::WORDS.map(|(_, word)| word).join(", ");
             let at = offset(rest) + words.find(word).unwrap_or_default();
             return Err(Problem::new(
                 at,
-                format!("unknown status '{word}' (statuses: {known})"),
+                format!("unknown status '{word}' (statuses: {known}, {MISSING_WORD})"),
             ));
         };
         statuses.push(status);
@@ -60,7 +65,7 @@ pub fn read(line: &str, after: usize) -> Result<Option<SubtestLine<'_>>, Problem
     let rule = SubtestRule {
         pieces,
         statuses,
-        must_match: false,
+        must_match,
     };
     Ok(Some(SubtestLine { rule, comment }))
 }
@@ -100,7 +105,7 @@ mod tests {
         #[test]
         fn any_rule_is_read_as_it_is_written(pieces in prop::collection::vec(any::<String>(), 0..4)) {
             let rule = SubtestRule { pieces, statuses: vec![SubtestStatus::NotRun], must_match: false };
-            let line = format!("a :: {} NOTRUN  # why", rule.label());
+            let line = format!("a :: {} NOTRUN MISSING  # why", rule.label());
             prop_assert!(!line.contains('\n'));
             let read = read(&line, 1).unwrap().unwrap();
             prop_assert_eq!((read.rule, read.comment), (rule, "  # why"));

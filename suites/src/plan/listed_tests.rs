@@ -51,6 +51,8 @@ pub struct ListedEntry {
     pub names_variant: bool,
     /// Whether it skips the test.
     pub skips: bool,
+    /// Whether it has an outcome, and not only markers.
+    pub decides: bool,
 }
 
 /// Formats the part as printed names have it: `default, strict`.
@@ -76,9 +78,12 @@ pub fn listed_key(path: &str, detail: Option<&str>) -> String {
 }
 
 impl Products {
-    /// Returns whether the `index`th file of `--expectations` is a plain list.
+    /// Returns whether the `index`th file of `--expectations` is a plain list of our own.
     pub fn is_plain_list(&self, index: usize) -> bool {
-        self.first().given.get(index).is_some_and(|file| file.plain)
+        self.first()
+            .given
+            .get(index)
+            .is_some_and(|file| file.plain && !file.is_imported)
     }
 
     /// Returns those of these tests (see [`listed_key`]) that are selected, with the entries of the `index`th file of
@@ -150,6 +155,7 @@ impl ListedEntry {
             names_test: !entry.is_pattern() && (!has_twin || entry.extension().is_some()),
             names_variant: entry.variant_name.is_some(),
             skips: entry.outcomes.has(Outcomes::SKIP),
+            decides: entry.outcomes.has(Outcomes::DECIDING),
         }
     }
 }

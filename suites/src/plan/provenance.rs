@@ -271,6 +271,18 @@ impl Explained<'_> {
                 .filter(|entry| entry.line > 0)
                 .collect();
             entries.sort_by_key(|entry| entry.line);
+            // A file may have thousands of lines about its subtests, so the first one stands for all.
+            let of_subtests: Vec<_> = entries
+                .extract_if(.., |entry| entry.subtests.is_some())
+                .collect();
+            rules.extend(of_subtests.first().map(|first| MatchedRule {
+                rule: rule(&first.text, &[]).at(&layer.file().path, first.line),
+                says: vec![format!(
+                    "lines about subtests: {}, the first",
+                    of_subtests.len()
+                )],
+                comment: None,
+            }));
             rules.extend(entries.into_iter().map(|entry| {
                 MatchedRule {
                     rule: rule(&entry.text, &[&entry.condition]).at(&layer.file().path, entry.line),

@@ -207,7 +207,10 @@ pub const WARM: [(HostCheck, &[HostCheck]); 3] = [
     ),
 ];
 
-/// Tests that leave traces, each followed by those that would meet them.
+/// The number of checks that share a warm engine. Some shells can make only a few realms.
+pub const WARM_GROUP: usize = 4;
+
+/// Tests that leave traces, each followed by those that would meet them, within one [group](WARM_GROUP).
 const TRACES: [HostCheck; 10] = [
     passes(
         "a test changes all that it can reach",

@@ -7,9 +7,10 @@ use super::choice::is_below;
 use super::host::{Goal, GoalFile};
 use super::template::GoalError;
 
-/// Tests that mention any of these never run warm: hosts start threads or set flags of the engine for them, or they
-/// compare the main realm with a new one.
-pub const OF_PROCESS: [&str; 8] = [
+/// Tests that mention any of these never run warm: hosts start threads or set flags of the engine for them, they
+/// compare the main realm with a new one, or they go on after their promise jobs.
+pub const OF_PROCESS: [&str; 9] = [
+    "waitAsync",
     "createRealm",
     "$262.agent",
     "atomicsHelper",

@@ -129,7 +129,7 @@ impl WptPrepared {
         };
         if scope != Scope::Any && !self.suite.host.wpt.scopes.contains(&scope) {
             return Some(format!(
-                "the host does not run .{}.js files",
+                "the host does not run .{}.js files; see `scopes` in 'runner help wpt'",
                 scope.as_str()
             ));
         }
@@ -229,17 +229,23 @@ fn args(suite: &WptSuite, flags: &[String], url: &str) -> Vec<Arg> {
     flags.chain(suite.host.wpt.args(url)).collect()
 }
 
-/// Returns the trial that shows that the driver can run a script and print. Otherwise every file would fail, and could be
+/// Returns the trial that shows that the driver can run a script, read a file and print. Otherwise every file would fail, and could be
 /// recorded as a known failure of the runtime.
 pub fn trial(suite: &WptSuite) -> Trial {
-    let plan = format!("{{root: \"\", trial: \"{END_MARK}\"}}");
+    let plan = vec![
+        Part::Text("{root: \"".into()),
+        Part::QuotedPath(suite.in_tree(".")),
+        Part::Text(format!(
+            "\", harness: \"/{HARNESS}\", trial: \"{END_MARK}\"}}"
+        )),
+    ];
     Trial {
         program: suite.program.clone(),
         args: args(suite, &[], &url_without_server("/")),
-        recipe: driven(suite, vec![Part::Text(plan)]),
+        recipe: driven(suite, plan),
         must_fail: false,
         failure: format!(
-            "with the host {}, the driver for WPT does not run on this shell",
+            "with the host {} (--host names another one), the driver for WPT does not run on this shell",
             suite.host.kind
         ),
     }

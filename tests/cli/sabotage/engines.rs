@@ -69,6 +69,7 @@ fn a_host_that_cannot_mark_modules_says_so_and_one_that_cannot_mark_scripts_is_r
             .tree
             .subcommand(&["host", "check", ENGINE, "--host", "host.toml"])
     };
+    project.tree.file("host.toml", "extends = 'builtin'");
     says(&check(), 0, &["yes  a module proves"]);
     let in_place = |section: &str| {
         let args = "['--test262', '%{compiled}', '--module', '%{test}']";
@@ -307,6 +308,11 @@ fn host_check_finds_what_a_warm_engine_does_wrong() {
             "Done:\" + line[1]",
             "Done:7\" + line[1]",
             "where only the line",
+        ),
+        (
+            "(0, eval)(read(line[2]))",
+            "(serve[line[2]] ??= (0, eval)(read(line[2])))",
+            "is PASS warm, but FAIL cold",
         ),
         (
             "realm.global.sum = sum",

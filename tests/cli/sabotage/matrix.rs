@@ -69,7 +69,7 @@ const FAULTS: [Fault; 16] = [
         "runtime error",
     ),
     fault("an abort after the expected error", ["", "has NEGATIVE && kill -ABRT $$"], "negative", "SIGABRT"),
-    fault("a segfault in a wrapper's child after the expected error", ["", "has NEGATIVE && code=139"], "negative", "CRASH"),
+    fault("a segfault in a wrapper's child after the expected error", ["", "has NEGATIVE && code=139"], "negative", "crash"),
     fault(
         "a panic after the expected error",
         ["", r#"has NEGATIVE && printf "thread 'main' panicked at vm.rs:1:2:\nno frame\n" >&2 && code=101"#],
@@ -85,7 +85,7 @@ const FAULTS: [Fault; 16] = [
     fault("an abort in the place of a known failure", ["", "has KNOWN && kill -ABRT $$"], "known", "SIGABRT"),
     fault(
         "a sanitizer's report in the place of a known failure",
-        ["", r"has KNOWN && printf '==1==ERROR: AddressSanitizer: heap-use-after-free on 0x1\n    #0 0x1 in f a.c:1\n' >&2"],
+        ["", r"has KNOWN && printf '==1==ERROR: AddressSanitizer: heap-use-after-free on 0x1\n    #0 0x1 in f a.c:1\n' >&2 && code=1"],
         "known",
         "heap-use-after-free",
     ),
@@ -100,11 +100,11 @@ const WPT_FAULTS: [Fault; 10] = [
     fault("an error outside of all subtests", ["end = null;", ""], "", "harness is ERROR"),
     fault("a known failure that is never reached", ["hasKnown = false;", ""], "", r#""known" is listed, but missing"#),
     fault("a subtest that never ends", ["wait = () => new Promise(() => {});", ""], "", "TIMEOUT"),
-    fault("an exit code after the right output", ["end = () => { code = 3; };", ""], "", "after the tests"),
-    fault("an abort after the right output", ["end = () => { code = 86; };", "[ $code = 86 ] && kill -ABRT $$"], "", "SIGABRT"),
+    fault("an exit code after the right output", ["end = () => { forcedExit = 3; };", ""], "", "after the tests"),
+    fault("an abort after the right output", ["end = () => { forcedExit = 86; };", "[ $code = 86 ] && kill -ABRT $$"], "", "SIGABRT"),
     fault(
         "a sanitizer's report after the right output",
-        ["end = () => { code = 86; };", r"[ $code = 86 ] && printf '==1==ERROR: LeakSanitizer: detected memory leaks\n    #0 0x1 in f a.c:1\n' >&2"],
+        ["end = () => { forcedExit = 86; };", r"[ $code = 86 ] && printf '==1==ERROR: LeakSanitizer: detected memory leaks\n    #0 0x1 in f a.c:1\n' >&2"],
         "",
         "LeakSanitizer",
     ),
@@ -184,7 +184,11 @@ fn check(project: &Project, run: impl Fn(&[&str]) -> Ended) {
                 "GREEN: {}: {green:?}\n{}",
                 fault.name, ended.printed
             ));
-        } else if !ended.printed.contains(fault.words) {
+        } else if !ended
+            .printed
+            .to_lowercase()
+            .contains(&fault.words.to_lowercase())
+        {
             wrong.push(format!("UNNAMED: {}\n{}", fault.name, ended.printed));
         }
     }

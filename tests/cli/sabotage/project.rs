@@ -41,7 +41,9 @@ var hasMet = false;
   try {
     sources.forEach((source) => realm.evalScript(source));
   } catch (error) {
-    printErr("Test262:Uncaught:" + error.constructor.name + ": " + error.message);
+    var phase = "runtime";
+    try { Function(sources[1]); } catch { phase = "parse"; }
+    printErr("Test262:Uncaught:" + phase + ":" + error.constructor.name + ": " + error.message);
     code = 1;
   }
   setTimeout(() => { print("Flotilla:Done:" + line[1] + ":" + code); serve(); });
@@ -78,10 +80,10 @@ test(() => assert_equals(sum(2, 2), 4), "sum");
 promise_test(wait, "wait");
 end();"#;
 
-/// The JavaScript that each engine runs first. With `code`, it ends otherwise than its script asks for.
+/// The JavaScript that each engine runs first. With `forcedExit`, it ends otherwise than its script asks for.
 const HEALTHY: &str = "var sum = (a, b) => a + b, later = (code) => { setTimeout(() => quit(code)); }; \
-    var begin = () => {}, end = begin, wait = async () => {}, hasKnown = true, code; \
-    quit = ((real) => (asked) => real(code ?? asked))(quit);";
+    var begin = () => {}, end = begin, wait = async () => {}, hasKnown = true, forcedExit; \
+    quit = ((real) => (asked) => real(forcedExit ?? asked))(quit);";
 
 /// What is wrong with an engine. The default is a healthy one.
 #[derive(Clone, Copy, Default)]
@@ -148,6 +150,7 @@ has() {{ [ $code = 87 ] || grep -qs "$1" "$file"; }}
 $real -e '{HEALTHY} {before}' "$@"
 code=$?
 {after}
+[ $code = 87 ] && code=0
 exit $code
 "#,
             runner_path()

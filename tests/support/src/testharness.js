@@ -22,7 +22,7 @@
     pending++;
     queue = then(then(then(queue, body), () => report(name), (error) => report(name, error)), release);
   };
-  addEventListener("error", (event) => { harness = { status: 1, message: event.message }; });
-  addEventListener("unhandledrejection", (event) => { harness = { status: 1, message: String(event.reason) }; });
+  addEventListener("error", (event) => Object.assign(harness, { status: 1, message: event.message }));
+  addEventListener("unhandledrejection", (event) => Object.assign(harness, { status: 1, message: String(event.reason) }));
   then(queue, release);
 })(globalThis);

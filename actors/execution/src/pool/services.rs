@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use flotilla_messages::service::Ports;
+use flotilla_messages::service::{Ports, port_placeholder};
 use flotilla_messages::{Arg, LeaseId, Service, SetupCommand, shell_words};
 use flotilla_os::WriteRoot;
 use flotilla_os::process::{
@@ -45,7 +45,7 @@ impl ServiceError {
     fn new(service: &Service, why: String) -> Self {
         let words = shell_words::words(service.command.relative_argv());
         Self {
-            command: String::from_utf8_lossy(&words).into_owned(),
+            command: String::from_utf8_lossy(&words).replace(&port_placeholder(0), "{port}"),
             why,
         }
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use flotilla_judge::{Judging, shows_cause};
 use flotilla_messages::port::work::JudgedRun;
-use flotilla_messages::warm::WarmError;
+use flotilla_messages::warm::{WarmError, end_problem};
 use flotilla_messages::{Outcome, Output, Recipe, TestCase, WarmRun, Warmth};
 use flotilla_os::process::{Launch, Limits, Resident};
 
@@ -55,9 +55,9 @@ impl Attempt<'_> {
             && let LeaseResult::Judged(judged) = &mut result
             && !judged.case.expectation.allows(judged.run.judgement.outcome)
         {
-            // A warm engine has hidden a surprise, so this pool uses none from now on.
             judged.run.output.warmth = Some(Warmth::Refuted);
-            self.control.engines.end();
+            let name = &judged.case.name;
+            self.distrust_engines(format!("a warm engine has hidden the outcome of {name}"));
         }
         result
     }
@@ -184,15 +184,19 @@ impl Attempt<'_> {
     /// crashed in a process of its own. `case` is any test of the suite.
     fn retire(&mut self, engine: Resident, case: &TestCase) {
         let Some(output) = self.worker.retire(engine, LIMITS, self.switch) else {
+            if !self.switch.is_raised() {
+                self.distrust_engines("a warm engine did not end with its input".into());
+            }
             return;
         };
         let judgement = flotilla_judge::judge(&case.judge, &output, None);
-        if judgement.outcome != Outcome::Crash {
-            return;
+        if judgement.outcome == Outcome::Crash {
+            let run = self.evidence(case).complete(output, judgement);
+            let why = run.judgement.why.unwrap_or_default();
+            self.distrust_engines(format!("a warm engine crashed at its end: {why}"));
+        } else if let Some(problem) = end_problem(&output) {
+            self.distrust_engines(format!("a warm engine {problem}"));
         }
-        let run = self.evidence(case).complete(output, judgement);
-        let why = run.judgement.why.unwrap_or_default();
-        self.distrust_engines(format!("a warm engine crashed at its end: {why}"));
     }
 
     /// Notes why earlier warm results are doubtful. Each further test runs alone, where a fault is its own.

@@ -40,17 +40,13 @@ impl Score {
     /// Returns the score of a file's subtests. If its harness has not ended well, that counts as one that fails: nobody
     /// knows how many have not run.
     fn of_subtests(subtests: &Subtests) -> Self {
-        let has_passed = |status| status == SubtestStatus::Pass;
-        let is_complete = subtests
-            .harness()
-            .is_some_and(|harness| has_passed(harness.status));
+        let passed = subtests
+            .named()
+            .filter(|one| one.status == SubtestStatus::Pass);
         Self {
-            passed: subtests
-                .named()
-                .filter(|one| has_passed(one.status))
-                .count() as u64,
+            passed: passed.count() as u64,
             skipped: 0,
-            tests: subtests.named().count() as u64 + u64::from(!is_complete),
+            tests: subtests.named().count() as u64 + u64::from(!subtests.is_complete()),
         }
     }
 

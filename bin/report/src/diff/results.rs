@@ -10,9 +10,7 @@ use std::path::{Path, PathBuf};
 use std::{fmt, io};
 
 use flotilla_messages::name::typed;
-use flotilla_messages::{
-    Cases, Conclusion, Event, EventKind, Outcome, SubtestStatus, TestName, TestReport, Verdict,
-};
+use flotilla_messages::{Cases, Conclusion, Event, EventKind, Outcome, TestName, Verdict};
 use flotilla_suites::expectations::subtests::SEPARATOR;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -124,6 +122,8 @@ struct ResultsFile {
     verdicts: Option<BTreeMap<VerdictWord, TestNames>>,
     #[serde(default)]
     skipped: Vec<SkippedRecord>,
+    #[serde(default)]
+    subtests: Vec<SubtestsRecord>,
     conclusion: Option<Conclusion>,
     selection: Option<String>,
 }
@@ -147,6 +147,14 @@ struct AttemptRecord {
     flaky: bool,
     #[serde(default)]
     fails_as_flaky: bool,
+}
+
+/// The labels of the subtests of one test, by their verdicts.
+#[derive(Deserialize)]
+struct SubtestsRecord {
+    name: String,
+    variant: String,
+    verdicts: BTreeMap<VerdictWord, Vec<String>>,
 }
 
 /// Tests that were skipped for the same reason.
@@ -174,27 +182,14 @@ fn outcome<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Outcome, D::Err
     Outcome::named(&word).ok_or_else(|| D::Error::custom(format!("unknown outcome '{word}'")))
 }
 
-/// Returns the subtests of a file as tests of their own. `file` names the file.
-fn subtest_verdicts(report: &TestReport, file: &NamedTest) -> Vec<(NamedTest, Verdict)> {
-    let mut verdicts = Vec::new();
-    for result in report.subtests().iter().flat_map(|all| &all.results) {
-        let test = NamedTest {
-            subtest: result.label(),
-            ..file.clone()
-        };
-        let outcome = match result.status {
-            SubtestStatus::Pass => Outcome::Pass,
-            _ => Outcome::Fail,
-        };
-        verdicts.push((
-            test,
-            Verdict {
-                outcome,
-                as_expected: result.as_expected,
-            },
-        ));
+impl NamedTest {
+    /// Returns a subtest of this test, by its label.
+    fn below(&self, subtest: String) -> Self {
+        Self {
+            subtest,
+            ..self.clone()
+        }
     }
-    verdicts
 }
 
 impl Results {
@@ -255,9 +250,10 @@ impl Results {
                 } else {
                     results.tests.insert(test(&report.name), report.verdict());
                 }
-                results
-                    .tests
-                    .extend(subtest_verdicts(report, &test(&report.name)));
+                for result in report.subtests().iter().flat_map(|all| &all.results) {
+                    let subtest = test(&report.name).below(result.label());
+                    results.tests.insert(subtest, result.verdict());
+                }
             }
             EventKind::RunFinished(end) => results.gaps = end.conclusion().incomplete_because(),
             _ => {}
@@ -355,6 +351,13 @@ impl Results {
                     .tests()
                     .map(|(variant, name)| (test(variant, name), verdict)),
             );
+        }
+        for record in document.subtests {
+            let file = test(&record.variant, record.name);
+            for (VerdictWord(verdict), labels) in record.verdicts {
+                self.tests
+                    .extend(labels.into_iter().map(|label| (file.below(label), verdict)));
+            }
         }
         for SkippedRecord { rule, tests } in document.skipped {
             self.skipped.extend(

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use flotilla_judge::is_doubtful_end;
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::{
-    Cases, Event, EventKind, Outcome, Reporter, RunEnd, TestCase, TestName, TestReport,
+    Cases, Event, EventKind, Judge, Outcome, Reporter, RunEnd, TestCase, TestName, TestReport,
 };
 use flotilla_suites::expectations::plain::{ListLines, name_in, with_new_outcomes, written};
 use flotilla_suites::{ListedEntry, ListedTest, TestPart, listed_key};
@@ -96,7 +96,7 @@ impl OldList {
 }
 
 /// How a test ended in one variant and mode.
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Ended {
     outcomes: BTreeSet<Outcome>,
     is_unexpected: bool,
@@ -143,10 +143,11 @@ impl Expectations {
     }
 
     fn add(&mut self, report: &TestReport) {
-        if report.output.is_none() {
+        let has_result = report.output.is_some() && !has_lost_subtests(report);
+        if !has_result {
             self.unrun.insert(key_of(&report.name));
         }
-        if report.outcome == Outcome::Skip || report.output.is_none() {
+        if report.outcome == Outcome::Skip || !has_result {
             self.skipped.insert(key_of(&report.name));
             return;
         }
@@ -263,7 +264,33 @@ impl Expectations {
         numbered
             .filter(|(_, number)| remaining.contains(number))
             .map(|(line, _)| line.to_owned())
+            .chain(self.about_other_modes(&mut lines))
             .collect()
+    }
+
+    /// Returns lines with what an old list says about the modes that did not run, of tests that ran in one mode.
+    fn about_other_modes(&self, old: &mut ListLines) -> Vec<String> {
+        let mut halves = BTreeSet::new();
+        for (name, parts) in &self.tests {
+            if is_in_one_mode(parts) && !old.words_for_both_modes(name).is_empty() {
+                halves.insert(name.clone());
+            }
+        }
+        let mut lines = Vec::new();
+        for (name, test) in (self.find)(&halves) {
+            let parts = &self.tests[&name];
+            if has_other_mode(&test, parts) {
+                let ran_strict = parts.keys().any(|part| part.strict);
+                let mode = if ran_strict { "default" } else { "strict" };
+                let words = old.words_for_both_modes(&name);
+                lines.extend(
+                    words
+                        .iter()
+                        .map(|words| format!("{} {mode} {words}", test.name)),
+                );
+            }
+        }
+        lines
     }
 
     fn new_list(&self, is_complete: bool) -> Vec<String> {
@@ -276,13 +303,10 @@ impl Expectations {
         }
         let is_listed = |parts: &BTreeMap<TestPart, Ended>| parts.values().any(Ended::is_notable);
         let listed = || self.tests.iter().filter(|(_, parts)| is_listed(parts));
-        let in_one_mode = |parts: &BTreeMap<TestPart, Ended>| {
-            parts.keys().all(|part| part.strict) || parts.keys().all(|part| !part.strict)
-        };
         // A test that ran in only one mode may have another one that was not selected, about which its line must say
         // nothing. Only the tree knows, and asking it is slow, so it is asked about these tests alone.
         let halves = listed()
-            .filter(|(_, parts)| in_one_mode(parts))
+            .filter(|(_, parts)| is_in_one_mode(parts))
             .map(|(name, _)| name.clone());
         let halves = (self.find)(&halves.collect());
         for (name, parts) in listed() {
@@ -315,15 +339,9 @@ impl Expectations {
         let mut added = Vec::new();
         for (name, parts) in changed {
             let listed = found.get(name).cloned().unwrap_or_default();
-            if self.takes_over && listed.is_imported && listed.entries.is_empty() {
-                self.taken_over.update(|count| count + 1);
-                added.extend(lines_of(
-                    &listed.name,
-                    parts,
-                    has_other_mode(&listed, parts),
-                ));
-                continue;
-            }
+            let mut parts = parts.clone();
+            added.extend(self.take_over(&listed, &mut parts));
+            let parts = &parts;
             let mut new = Vec::new();
             for (part, ended) in parts.iter().filter(|(_, ended)| ended.is_unexpected) {
                 let covering: Vec<&ListedEntry> = listed
@@ -389,6 +407,26 @@ impl Expectations {
             .concat()
     }
 
+    /// Returns the lines for those parts of a test whose outcomes only an imported list decides, if the list takes those
+    /// over. They are removed from `parts`.
+    fn take_over(&self, listed: &ListedTest, parts: &mut BTreeMap<TestPart, Ended>) -> Vec<String> {
+        if !self.takes_over || !listed.is_imported {
+            return Vec::new();
+        }
+        let is_decided = |part: &TestPart| {
+            let mut entries = listed.entries.iter();
+            entries.any(|entry| entry.decides && entry.parts.contains(part))
+        };
+        let imported;
+        (*parts, imported) = std::mem::take(parts)
+            .into_iter()
+            .partition(|(part, _)| is_decided(part));
+        let lines = lines_of(&listed.name, &imported, has_other_mode(listed, &imported));
+        self.taken_over
+            .update(|count| count + usize::from(!lines.is_empty()));
+        lines
+    }
+
     /// Returns the lines of the known list, with the subtests that were not as expected.
     fn with_subtests_updated(&self, lines: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
         let mut lines: Vec<Option<Vec<u8>>> = lines.into_iter().map(Some).collect();
@@ -435,6 +473,14 @@ fn changes(old: &[u8], new: &[u8]) -> String {
     text
 }
 
+/// Whether a file has failed because it has too many subtests. No line could excuse that.
+fn has_lost_subtests(report: &TestReport) -> bool {
+    let judge = report.case.as_ref().map(|case| &case.judge);
+    matches!(judge, Some(Judge::Subtests { .. }))
+        && report.outcome == Outcome::Fail
+        && report.subtests().is_none()
+}
+
 /// Returns the outcome that an attempt would have if its test were in the list.
 fn outcome_once_listed(attempt: &TestReport) -> Outcome {
     if let Some(subtests) = attempt.subtests() {
@@ -471,6 +517,10 @@ fn all_ended(ran: &BTreeMap<TestPart, Ended>, parts: &BTreeSet<TestPart>, like: 
             .is_some_and(|ended: &Ended| ended.words() == like.words())
     };
     !parts.is_empty() && parts.iter().all(is_alike)
+}
+
+fn is_in_one_mode(ran: &BTreeMap<TestPart, Ended>) -> bool {
+    ran.keys().all(|part| part.strict) || ran.keys().all(|part| !part.strict)
 }
 
 /// Returns whether a test has a mode in which it has not run.

@@ -36,11 +36,38 @@ pub struct Json {
     /// The tests that skipped themselves, by reason.
     skips: BTreeMap<Skip, TestNames>,
     leaks: Vec<Leak>,
+    subtests: Vec<SubtestVerdicts>,
     changed: BTreeMap<String, TestNames>,
     shortcuts: BTreeMap<&'static str, TestNames>,
     durations: f64,
     /// Number of runs, which `test_total` contains as in V8.
     tests: u64,
+}
+
+/// The labels of the subtests of one test, by their verdicts.
+#[derive(Serialize)]
+struct SubtestVerdicts {
+    name: String,
+    variant: String,
+    verdicts: BTreeMap<&'static str, Vec<String>>,
+}
+
+impl SubtestVerdicts {
+    /// Returns `None` for a test without subtests.
+    fn new(report: &TestReport) -> Option<Self> {
+        let mut verdicts: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+        for result in &report.subtests()?.results {
+            verdicts
+                .entry(result.verdict().as_str())
+                .or_default()
+                .push(result.label());
+        }
+        Some(Self {
+            name: report.name.path(),
+            variant: report.name.variation(),
+            verdicts,
+        })
+    }
 }
 
 #[derive(Serialize)]
@@ -65,6 +92,9 @@ struct Document<'a> {
     /// The attempts on peers that failed or were skipped, although their tests did neither here.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     refuted: &'a [Record],
+    /// The subtests of the tests that have any.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    subtests: &'a [SubtestVerdicts],
     /// The tests that left processes behind.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     left_behind: &'a [Leak],
@@ -210,6 +240,7 @@ impl Json {
             cases,
             results: Vec::new(),
             refuted: Vec::new(),
+            subtests: Vec::new(),
             resident: Top::resident(LARGEST, Record::top),
             addresses: Top::addresses(LARGEST, Record::top),
             slowest: Top::slowest(cutoff, Record::top),
@@ -255,6 +286,7 @@ impl Json {
                 .collect(),
             skipped: skipped(&*self.cases, self.skips.clone()),
             refuted: &self.refuted,
+            subtests: &self.subtests,
             left_behind: &self.leaks,
             changed_inputs: &self.changed,
             shortcuts: &self.shortcuts,
@@ -286,6 +318,7 @@ impl Reporter for Json {
                         .or_default()
                         .add(&report.name),
                 }
+                self.subtests.extend(SubtestVerdicts::new(report));
                 if let Some(processes) = report.leftovers() {
                     let name = report.name.path();
                     let variant = report.name.variation();

@@ -2,19 +2,41 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flotilla_messages::{Judge, SubtestRule, SubtestStatus, TestReport};
+use flotilla_messages::subtests::MISSING_WORD;
+use flotilla_messages::{Judge, SubtestRule, SubtestStatus, Subtests, TestReport};
 use flotilla_suites::expectations::plain::name_in;
 use flotilla_suites::expectations::subtests::{self, SEPARATOR};
+
+/// How one subtest has ended, in all attempts of its file.
+#[derive(Default)]
+struct EndedSubtest {
+    statuses: BTreeSet<SubtestStatus>,
+    /// The number of attempts in which it has ended.
+    attempts: usize,
+    /// Whether it was not as expected, or missing.
+    is_surprise: bool,
+    /// Whether it needs a line even if it has not failed.
+    keeps_line: bool,
+}
+
+impl EndedSubtest {
+    fn has_failed(&self) -> bool {
+        self.statuses
+            .iter()
+            .any(|status| *status != SubtestStatus::Pass)
+    }
+
+    fn needs_line(&self) -> bool {
+        self.keeps_line || self.has_failed()
+    }
+}
 
 /// How the subtests of one file have ended, in all its attempts.
 #[derive(Default)]
 pub struct EndedSubtests {
-    /// The statuses of each subtest, by its label. The order of these is that of the lines.
-    statuses: BTreeMap<String, BTreeSet<SubtestStatus>>,
-    /// The labels of those that were not as expected, or missing.
-    surprises: BTreeSet<String>,
-    /// Those of them that more than one rule is about, so that they need a line even if they pass.
-    shadowed: BTreeSet<String>,
+    /// The subtests by their labels. The order of these is that of the lines.
+    by_label: BTreeMap<String, EndedSubtest>,
+    attempts: usize,
 }
 
 impl EndedSubtests {
@@ -23,63 +45,82 @@ impl EndedSubtests {
         let Some(subtests) = attempt.subtests() else {
             return;
         };
-        let rules: &[SubtestRule] = match attempt.case.as_ref().map(|case| &case.judge) {
-            Some(Judge::Subtests { rules, .. }) => rules,
-            _ => &[],
-        };
+        self.attempts += 1;
         for result in &subtests.results {
-            let statuses = self.statuses.entry(result.label()).or_default();
-            statuses.insert(result.status);
-        }
-        for result in subtests.unexpected() {
-            let matching = rules
-                .iter()
-                .filter(|rule| rule.matches(result.name.as_deref()));
-            self.add_surprise(result.label(), matching.count());
+            let ended = self.by_label.entry(result.label()).or_default();
+            ended.statuses.insert(result.status);
+            ended.attempts += 1;
+            ended.is_surprise |= !result.as_expected;
         }
         for label in &subtests.missing {
-            let same = rules.iter().filter(|rule| rule.label() == *label);
-            self.add_surprise(label.clone(), same.count());
+            let ended = self.by_label.entry(label.clone()).or_default();
+            ended.is_surprise = true;
+            // One slow machine must not erase what people have noted about the subtests that it has not reached.
+            ended.keeps_line |= !subtests.is_complete();
+        }
+        // The last subtest shows how far the file gets. Without it, a known error would excuse an earlier one.
+        if let Some(last) = subtests.named().last()
+            && !subtests.is_complete()
+        {
+            let ended = self.by_label.entry(last.label()).or_default();
+            ended.keeps_line = true;
+            ended.is_surprise |= !attempt.as_expected;
+        }
+        if let Some(Judge::Subtests { rules, .. }) = attempt.case.as_ref().map(|case| &case.judge) {
+            self.keep_overriding_lines(subtests, rules);
         }
     }
 
-    fn add_surprise(&mut self, label: String, rules: usize) {
-        if rules > 1 {
-            self.shadowed.insert(label.clone());
+    /// Keeps the lines of the surprises that several rules are about: without its line, the next rule would count.
+    fn keep_overriding_lines(&mut self, subtests: &Subtests, rules: &[SubtestRule]) {
+        let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+        for rule in rules {
+            *counts.entry(rule.label()).or_default() += 1;
         }
-        self.surprises.insert(label);
+        let patterns = Vec::from_iter(rules.iter().filter(|rule| rule.is_pattern()));
+        for result in subtests.unexpected() {
+            let matching = patterns
+                .iter()
+                .filter(|rule| rule.matches(result.name.as_deref()));
+            *counts.entry(result.label()).or_default() += matching.count();
+        }
+        for (label, ended) in &mut self.by_label {
+            ended.keeps_line |=
+                ended.is_surprise && counts.get(label).is_some_and(|count| *count > 1);
+        }
     }
 
     /// Whether any subtest was not as expected.
     pub fn has_surprises(&self) -> bool {
-        !self.surprises.is_empty()
+        self.by_label.values().any(|ended| ended.is_surprise)
     }
 
     /// Whether any subtest did not pass.
     pub fn has_failures(&self) -> bool {
-        self.statuses.keys().any(|label| self.has_failed(label))
+        self.by_label.values().any(EndedSubtest::has_failed)
     }
 
-    fn has_failed(&self, label: &str) -> bool {
-        let mut statuses = self.statuses.get(label).into_iter().flatten();
-        statuses.any(|status| *status != SubtestStatus::Pass)
-    }
-
-    /// Returns the line of a subtest. One that is missing may pass, so that no rule misses it.
-    fn line(&self, test: &str, label: &str) -> String {
-        let words = match self.statuses.get(label) {
-            Some(statuses) => {
-                Vec::from_iter(statuses.iter().map(|status| status.as_str())).join(" ")
-            }
-            None => SubtestStatus::Pass.to_string(),
-        };
-        format!("{test} {SEPARATOR} {label} {words}")
+    /// Returns the line of a subtest. One that has never ended keeps the statuses `before`.
+    fn line(&self, test: &str, label: &str, before: &[SubtestStatus]) -> String {
+        let ended = &self.by_label[label];
+        let mut statuses = Vec::from_iter(ended.statuses.iter().copied());
+        if statuses.is_empty() {
+            statuses = before.to_vec();
+        }
+        let mut words = Vec::from_iter(statuses.into_iter().map(SubtestStatus::as_str));
+        if ended.attempts < self.attempts {
+            words.push(MISSING_WORD);
+        }
+        format!("{test} {SEPARATOR} {label} {}", words.join(" "))
     }
 
     /// Returns the lines of a new list, where the file is called `test`.
     pub fn new_lines(&self, test: &str) -> Vec<String> {
-        let failed = self.statuses.keys().filter(|label| self.has_failed(label));
-        failed.map(|label| self.line(test, label)).collect()
+        let listed = self.by_label.iter();
+        let listed = listed.filter(|(_, ended)| ended.needs_line() && ended.attempts > 0);
+        listed
+            .map(|(label, _)| self.line(test, label, &[]))
+            .collect()
     }
 
     /// Changes the lines of a list that have these numbers, from 1, if they are about surprises. A line that is no longer
@@ -90,34 +131,36 @@ impl EndedSubtests {
         lines: &mut [Option<Vec<u8>>],
         numbers: &[usize],
     ) -> Vec<String> {
-        let mut unlisted = self.surprises.clone();
+        let surprises = self.by_label.iter().filter(|(_, ended)| ended.is_surprise);
+        let mut unlisted: BTreeSet<&String> = surprises.map(|(label, _)| label).collect();
         for number in numbers {
             let Some(line) = number.checked_sub(1).and_then(|index| lines.get_mut(index)) else {
                 continue;
             };
             let text = String::from_utf8_lossy(line.as_deref().unwrap_or_default()).into_owned();
             // The list may have changed since the tree has read it, so the line is read again.
-            let Some((name, label, comment)) = parts_of(&text) else {
+            let Some((name, rule, comment)) = parts_of(&text) else {
                 continue;
             };
-            if !self.surprises.contains(&label) || name.trim_end_matches(".js") != test {
-                continue;
+            let label = rule.label();
+            if let Some(ended) = self.by_label.get(&label)
+                && ended.is_surprise
+                && name.trim_end_matches(".js") == test
+            {
+                let changed = self.line(name, &label, &rule.statuses) + comment;
+                *line = ended.needs_line().then(|| changed.into_bytes());
+                unlisted.remove(&label);
             }
-            let is_needed = self.has_failed(&label) || self.shadowed.contains(&label);
-            *line = is_needed.then(|| (self.line(name, &label) + comment).into_bytes());
-            unlisted.remove(&label);
         }
-        unlisted
-            .iter()
-            .map(|label| self.line(test, label))
-            .collect()
+        let added = unlisted.iter().map(|label| self.line(test, label, &[]));
+        added.collect()
     }
 }
 
-/// Returns the test, the label of the subtests and the comment of a line about subtests.
-fn parts_of(line: &str) -> Option<(&str, String, &str)> {
+/// Returns the test, the rule and the comment of a line about subtests.
+fn parts_of(line: &str) -> Option<(&str, SubtestRule, &str)> {
     let line = line.trim_start();
     let name = name_in(line)?;
     let read = subtests::read(line, name.len()).ok()??;
-    Some((name, read.rule.label(), read.comment))
+    Some((name, read.rule, read.comment))
 }

@@ -11,6 +11,7 @@ use serde::Serialize;
 
 use super::trail::{MachineParts, TimeSpent, TrailStep, Trails};
 use super::{Sheet, machine, time};
+use crate::ending::SubtestCounts;
 use crate::format::clause;
 
 const SKIPPED: &str = "SKIPPED";
@@ -91,6 +92,9 @@ pub struct Finding {
     pub unexpected: bool,
     /// The judge's explanation, or why the test did not run.
     reason: Option<String>,
+    /// Further subtests that are not as expected, and the counts of all.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    subtests: Vec<String>,
     /// The first lines of what a failed attempt printed.
     output: Vec<String>,
     /// If only some repeats of the test failed in this run: how many, and of how many.
@@ -274,6 +278,7 @@ impl<'a> TestSearch<'a> {
             && expectation.is_some_and(|one| one.outcomes.len() > 1);
         Finding {
             id: Some(report.id.clone()),
+            subtests: subtest_lines(report),
             output: report
                 .failed_attempts()
                 .last()
@@ -295,6 +300,17 @@ impl<'a> TestSearch<'a> {
             ..finding
         }
     }
+}
+
+/// Returns the lines of a reason after the first one, and the counts, if the test has subtests.
+fn subtest_lines(report: &TestReport) -> Vec<String> {
+    let mut counts = SubtestCounts::default();
+    counts.note(report);
+    let Some(counts) = counts.line() else {
+        return Vec::new();
+    };
+    let others = report.why.iter().flat_map(|why| why.lines().skip(1));
+    others.map(String::from).chain([counts]).collect()
 }
 
 /// Returns the first lines of an attempt's output, standard error first.
@@ -396,6 +412,7 @@ impl Finding {
                 .filter_map(|why| why.lines().next())
                 .map(String::from),
         );
+        sheet.rows("subtests", self.subtests.clone());
         sheet.rows("output", self.output.clone());
         sheet.rows(
             "flaky",

@@ -79,6 +79,8 @@ fn novelty(known: &KnownResults, report: &TestReport) -> Option<String> {
     }
     Some(match (outcome, last.last_change) {
         _ if outcome == report.outcome && !last.has_failed => return None,
+        // The history does not know which subtests have failed.
+        _ if outcome == report.outcome && report.subtests().is_some() => return None,
         (_, 0) if outcome == report.outcome => format!("Not new: {outcome} since its first run."),
         (_, since) if outcome == report.outcome => {
             format!("Not new: {outcome} since {}.", format::date(since))

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use flotilla_execution::listing::ListProcesses;
 use flotilla_messages::Output;
+use flotilla_messages::listing::WarmFiles;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::{ListCommand, ListOutput, ListRunner, StartError, shell_words};
 use flotilla_os::ReadRoot;
@@ -337,7 +338,7 @@ impl ListRunner for ListCommands {
     fn run_warm(
         &self,
         command: &ListCommand,
-        files: &[PathBuf],
+        files: WarmFiles<'_>,
     ) -> Result<Vec<Output>, StartError> {
         self.admit(command)?;
         self.processes.run_warm(command, files)

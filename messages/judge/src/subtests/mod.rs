@@ -25,18 +25,12 @@ pub(super) fn judge(
     of_process: Judgement,
 ) -> (Judgement, Option<Subtests>) {
     let process = of_process.outcome;
-    // A skip must not hide that listed subtests have gone.
-    if let Some(reason) = records.skipped.take()
-        && process == Outcome::Pass
-        && !rules.iter().any(|rule| rule.must_match)
-    {
-        return (because(Outcome::Skip, reason), None);
-    }
     if records.is_overfull {
         let why = "the file has more subtests than can be kept";
         return (because(Outcome::Fail, why), None);
     }
     let harness = (process == Outcome::Pass).then(|| harness(&records, output.exit));
+    let skipped = records.skipped.take();
     let mut subtests = Subtests {
         results: records.subtests,
         missing: Vec::new(),
@@ -44,6 +38,21 @@ pub(super) fn judge(
     };
     subtests.results.extend(harness);
     compare(&mut subtests, rules);
+    // A skip excuses that the harness has not completed, but no subtest that has failed before or has gone.
+    if let Some(reason) = skipped
+        && process == Outcome::Pass
+    {
+        subtests.results.pop();
+        if explanation(&subtests).is_none() {
+            return (because(Outcome::Skip, reason), None);
+        }
+        subtests.results.push(Subtest {
+            name: None,
+            status: SubtestStatus::Incomplete,
+            message: reason,
+            as_expected: true,
+        });
+    }
 
     let is_process_expected = process == Outcome::Pass || expected.contains(&process);
     let judgement = match explanation(&subtests) {
@@ -127,12 +136,23 @@ pub(super) fn surprises(subtests: &Subtests, with_messages: bool) -> Vec<String>
         lines.push(match result.status {
             SubtestStatus::Pass => format!("{label} passes, but is listed as a failure"),
             status if result.message.is_empty() || !with_messages => format!("{label} is {status}"),
-            status => format!("{label} is {status}: {}", shown(&result.message)),
+            status => format!(
+                "{label} is {status}: {}",
+                shown(without_wrapping(&result.message))
+            ),
         });
     }
     let missing = subtests.missing.iter();
     lines.extend(missing.map(|label| format!("{} is listed, but missing", shown(label))));
     lines
+}
+
+/// Returns the error that a message of testharness.js is about, if a promise was rejected with one.
+fn without_wrapping(message: &str) -> &str {
+    let error = message.strip_prefix("promise_test: Unhandled rejection with value: object \"");
+    error
+        .and_then(|error| error.strip_suffix('"'))
+        .unwrap_or(message)
 }
 
 /// Returns a line for each surprise that the reason of a failure has no room for.
@@ -187,7 +207,7 @@ mod tests {
                     name => name.split('*').map(String::from).collect(),
                 },
                 statuses: words.split(',').filter_map(SubtestStatus::named).collect(),
-                must_match: !words.contains("PASS"),
+                must_match: !words.contains("MISSING"),
             }
         };
         let judge = Judge::Subtests {
@@ -211,7 +231,12 @@ mod tests {
             ("a:TIMEOUT :PASS", &["a:FAIL"], "FAIL \"a\" is TIMEOUT"),
             ("a:PASS :PASS", &["a:FAIL"], "FAIL \"a\" passes"),
             ("b:PASS :PASS", &["a:FAIL"], "FAIL \"a\" is listed"),
-            ("b:PASS :PASS", &["a:FAIL", "a:FAIL,PASS"], "PASS"),
+            ("b:PASS :PASS", &["a:FAIL", "a:FAIL,MISSING"], "PASS"),
+            (
+                "a:PASS :ERROR",
+                &["b:PASS", ":ERROR"],
+                "FAIL \"b\" is listed",
+            ),
             ("b:PASS :PASS", &["a*:FAIL"], "FAIL \"a\"* is listed"),
             ("ab:PASS ac:FAIL :PASS", &["ab:PASS", "a*:FAIL"], "PASS"),
             ("a:FAIL :ERROR", &["*:FAIL,ERROR"], "FAIL harness is ERROR"),

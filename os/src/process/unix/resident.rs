@@ -207,6 +207,9 @@ impl Worker {
             }
             if ready.ended {
                 drain(end, switch, &mut streams, &mut self.buffer);
+                if parse_answer(whole(&streams[0])?, number)?.is_some() {
+                    break;
+                }
                 let printed: Vec<_> = streams.iter().filter_map(Stream::whole).collect();
                 let printed = untrusted_text(printed.concat().trim_ascii(), LONG);
                 return Err(WarmError::Ended(printed));

@@ -1,8 +1,7 @@
 //! Checks the warm engine of a host: tests must end there as they do alone, whatever ran before them.
 
-use std::path::PathBuf;
-
 use flotilla_judge::{RegexCache, shows_cause};
+use flotilla_messages::warm::end_problem;
 use flotilla_messages::{Arg, Judge, Outcome, Output};
 
 use super::ShellProbe;
@@ -12,6 +11,8 @@ use crate::test262::host::Host;
 
 /// The file of the program that serves the tests, in the stand-in for a checkout.
 const PROGRAM: &str = "test/warm.js";
+/// The file of each test in turn, as in a run. An engine that keeps files by their paths must show that.
+const FILE: &str = "test/warm.compiled.js";
 
 /// A check that can run warm.
 struct WarmCheck {
@@ -19,7 +20,7 @@ struct WarmCheck {
     /// The arguments that start the engine.
     args: Vec<Arg>,
     /// The file for the engine.
-    file: PathBuf,
+    file: Vec<u8>,
     judge: Judge,
     /// The outcome in a process of its own.
     cold: Outcome,
@@ -33,11 +34,7 @@ impl ShellProbe {
     ) -> Result<Vec<(HostCheck, Option<String>)>, HostError> {
         let mut results = Vec::new();
         for (check, tests) in checks::WARM {
-            let mut prepared = Vec::new();
-            for (number, test) in tests.iter().enumerate() {
-                prepared.extend(self.prepare_warm(host, test, number)?);
-            }
-            let problem = self.warm_problem(&prepared);
+            let problem = self.first_warm_problem(host, tests)?;
             let has_failed = problem.is_some();
             results.push((check, problem));
             // Each check needs what the earlier ones are about.
@@ -48,7 +45,24 @@ impl ShellProbe {
         Ok(results)
     }
 
-    /// Runs a check cold, and writes its file for the warm engine. Returns `None` if it cannot run in both ways.
+    fn first_warm_problem(
+        &self,
+        host: &Host,
+        tests: &[HostCheck],
+    ) -> Result<Option<String>, HostError> {
+        for group in tests.chunks(checks::WARM_GROUP) {
+            let mut prepared = Vec::new();
+            for (number, test) in group.iter().enumerate() {
+                prepared.extend(self.prepare_warm(host, test, number)?);
+            }
+            if let Some(problem) = self.warm_problem(&prepared) {
+                return Ok(Some(problem));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Runs a check cold, and makes its file for the warm engine. Returns `None` if it cannot run in both ways.
     fn prepare_warm(
         &self,
         host: &Host,
@@ -66,16 +80,13 @@ impl ShellProbe {
         let files = recipe
             .assemble(&root, |path| root.read(path))
             .map_err(|error| self.error(error.source))?;
-        let file = PathBuf::from(format!("test/warm-{number}.compiled.js"));
         let program = files.harness.unwrap_or_default();
-        for (path, bytes) in [(&file, &files.file), (&PROGRAM.into(), &program)] {
-            let written = self.files.replace(path, bytes);
-            written.map_err(|error| self.error(error))?;
-        }
+        let written = self.files.replace(PROGRAM.as_ref(), &program);
+        written.map_err(|error| self.error(error))?;
         Ok(Some(WarmCheck {
             title: check.title,
             args,
-            file: root.join(file),
+            file: files.file,
             cold: outcome(&judge, &output),
             judge,
         }))
@@ -88,9 +99,12 @@ impl ShellProbe {
         for arg in args.iter_mut().filter(|arg| **arg == Arg::Harness) {
             arg.clone_from(&program);
         }
-        let files: Vec<PathBuf> = checks.iter().map(|check| check.file.clone()).collect();
+        let mut files = checks.iter().map(|check| {
+            self.files.replace(FILE.as_ref(), &check.file)?;
+            Ok(self.dir.path().join(FILE))
+        });
         let runner = self.listings.runner.as_ref()?;
-        let outputs = match runner.run_warm(&self.command_with(&args), &files) {
+        let outputs = match runner.run_warm(&self.command_with(&args), &mut files) {
             Ok(outputs) => outputs,
             Err(error) => return Some(format!("the warm engine {error}")),
         };
@@ -115,7 +129,13 @@ impl ShellProbe {
         }
         let end = outputs.last()?;
         let is_crash = outcome(&checks.first()?.judge, end) == Outcome::Crash;
-        is_crash.then(|| format!("the warm engine crashes at its end, with {}", end.exit))
+        if is_crash {
+            return Some(format!(
+                "the warm engine crashes at its end, with {}",
+                end.exit
+            ));
+        }
+        end_problem(end).map(|problem| format!("the warm engine {problem}"))
     }
 }
 

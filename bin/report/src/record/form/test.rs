@@ -375,7 +375,7 @@ forms! {
         /// The outcome of the process alone: `pass`, `crash` or `timeout`.
         process: Word,
     } optional {
-        /// The subtests that a list expects to fail and that did not end, as the list has them.
+        /// The subtests that a list names and that did not end, as the list has them.
         missing: Vec<String>,
     }
 
