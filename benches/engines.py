@@ -3,8 +3,6 @@
 import os
 import random
 import shutil
-import subprocess
-import time
 
 from local import RUN_ALL, SOME_FAIL, on_tree, xargs
 from measuring import Failed, Row, median, need, ratio, run
@@ -78,7 +76,8 @@ def warm_against_cold(options, work, shell, count, target):
     need(options.test262, "--test262")
     words = [*RUN_ALL, "--no-network", "--shell", need(shutil.which(shell), shell)]
     count = write_sample(options, on_tree(options.runner, options.test262, *words), count, work / "test262")
-    ours = on_tree(options.runner, work / "test262", *words)
+    # With a history, the first run after the list was written would run the failures cold once more.
+    ours = on_tree(options.runner, work / "test262", *words, "--no-history")
     cold = processor_seconds([*ours, "--write-expectations", work / "known.txt"], SOME_FAIL)
     warm = processor_seconds([*ours, "--expectations", work / "known.txt", "--warm"])
     return Row(f"{shell}, {count:,} random files with known failures: `--warm` against cold", warm / cold, target=target,
@@ -96,9 +95,9 @@ def warm_rhino(options, work):
 
 
 def last_failure(options, work):
-    """all of test262: until the test starts that failed last time"""
+    """all of test262: how early the test runs that failed last time"""
     project, build = need(options.quickjs, "--quickjs")
-    words = [*RUN_ALL, "--no-network", "--skip-list", project / "test262.conf", "--shell", build / "quickjs-warm"]
+    words = ["-j2", "--no-network", "--skip-list", project / "test262.conf", "--shell", build / "quickjs-warm"]
     ours = on_tree(options.runner, need(options.test262, "--test262"), *words)
     known = work / "known.txt"
     run([*ours, "--write-expectations", known, *(["language/statements/with"] if options.quick else [])], SOME_FAIL)
@@ -110,15 +109,14 @@ def last_failure(options, work):
         lines.write(f"test262/{failing} FAIL\n")
     run([*ours, failing], (1,))
 
-    def until_started():
-        begun = time.time()
-        with subprocess.Popen([*ours, "--fail-fast", "--events", "-"], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as runner:
-            delays = [time.time() - begun for line in runner.stdout if failing.encode() in line]
-        if not delays:
-            raise Failed(f"{failing} did not start")
-        return delays[0]
+    def place():
+        lines = run([*ours, "--fail-fast", "-p", "verbose"], (1,)).decode().splitlines()
+        names = [line.split()[0] for line in lines if line.startswith("test262/")]
+        if f"test262/{failing}" not in names:
+            raise Failed(f"{failing} did not run")
+        return names.index(f"test262/{failing}") + 1
 
-    yield Row("all of test262: until the test starts that failed last time", 1000 * median(options.runs(5), until_started), "ms", 500)
+    yield Row("all of test262: the place among the results of the test that failed last time", median(options.runs(5), place), target=10)
 
 
 BENCHMARKS = [quickjs, warm_node, warm_rhino, last_failure]

@@ -200,7 +200,7 @@ impl TestSource {
 
     /// Returns the arguments of a warm engine and the recipe of one half there, or `None` if the test must run cold.
     pub fn warm_half(&self, host: &Host, strict: bool) -> Option<(Vec<Arg>, Recipe)> {
-        let goal = host.warm.as_ref()?.goal(self)?;
+        let goal = host.warm.as_ref()?.goal(self, host.module.is_some())?;
         let harness = self.harness().ok()?;
         let pieces = goal.file(false);
         let filling = host.filling(strict, &harness, self.marks(goal, &pieces), &self.file);

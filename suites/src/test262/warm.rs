@@ -39,7 +39,7 @@ pub(super) struct WarmFile {
 #[derive(Clone, Debug)]
 pub struct WarmHost {
     script: Goal,
-    /// `None` if the engine cannot load modules. Scripts that import then run cold too.
+    /// `None` if the engine cannot load modules.
     module: Option<Goal>,
     /// Whether each test gets a new runtime, and not only a new realm, so that tests share no heap.
     pub has_new_runtime: bool,
@@ -70,13 +70,14 @@ impl WarmHost {
     }
 
     /// Returns how a test runs warm, or `None` if it needs a process of its own.
-    pub fn goal(&self, test: &TestSource) -> Option<&Goal> {
+    pub fn goal(&self, test: &TestSource, has_modules: bool) -> Option<&Goal> {
         if test.needs_process || test.matter.has_flag("raw") {
             return None;
         }
         if test.matter.has_flag("module") {
             return self.module.as_ref();
         }
-        (!test.imports || self.module.is_some()).then_some(&self.script)
+        // A shell without any modules loads none in a process of its own either.
+        (!test.imports || self.module.is_some() || !has_modules).then_some(&self.script)
     }
 }
