@@ -34,7 +34,7 @@ PREPARED = {
     "/webstorage/": "test-webstorage.js passes flags and a file for the storage",
 }
 
-# What a plain file needs: data for fetch, the variant, and a line of JSON at the end.
+# What a plain file needs: data for fetch, the variant, and a line of JSON for each subtest.
 BEFORE = """globalThis.self = globalThis;
 globalThis.GLOBAL = {{isWindow: () => false, isWorker: () => false, isShadowRealm: () => false}};
 globalThis.Window ??= Object.getPrototypeOf(globalThis).constructor;
@@ -44,10 +44,10 @@ const realFetch = fetch;
 globalThis.fetch = async (url, ...rest) => /^[a-z]+:/.test(url) ? realFetch(url, ...rest)
   : new Response(require("fs").readFileSync({root} + new URL(url, location).pathname));
 """
-REPORT = """add_completion_callback((tests) => {
-  require("fs").writeFileSync(process.env.RESULTS, JSON.stringify(tests.map((test) => [test.name, test.status])));
-  process.exit(0);
+REPORT = """add_result_callback((test) => {
+  require("fs").appendFileSync(process.env.RESULTS, JSON.stringify([test.name, test.status]) + "\\n");
 });
+add_completion_callback(() => process.exit(0));
 """
 
 
@@ -138,7 +138,7 @@ def without_driver(checkout, shell, test):
         plain.write_text(f"{before}globalThis.require = require;\n(0, eval)({json.dumps(';' + script)});")
         words = [shell, "run", "--allow-all"] if Path(shell).name == "deno" else [shell]
         subprocess.run(["timeout", "60", *words, plain], env={**os.environ, "RESULTS": str(results)}, capture_output=True)
-        return dict(json.loads(results.read_text())) if results.exists() else {}
+        return dict(map(json.loads, results.read_bytes().splitlines())) if results.exists() else {}
 
 
 def confirm(args):
