@@ -1,4 +1,4 @@
-//! The `// META:` comments at the start of a test (WPT's `docs/writing-tests/testharness.md`).
+//! The `// META:` comments at the start of a test, as <https://web-platform-tests.org/writing-tests/testharness.html> has them.
 
 use flotilla_os::ReadRoot;
 
