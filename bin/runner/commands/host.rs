@@ -29,7 +29,7 @@ Example:
 
 Exit codes:
   0  success
-  1  check: scripts cannot run, their errors go unnoticed, or --warm changes them
+  1  check: scripts cannot run, errors go unnoticed, or --warm changes them
   2  an invalid option, or the file exists
   5  the shell cannot be used";
 
