@@ -270,7 +270,16 @@ fn shells_without_intl_skip_its_tests() {
             .is_some();
         assert_eq!(
             skips,
-            ["builtin", "engine262", "hermes", "qjs"].contains(kind),
+            [
+                "builtin",
+                "engine262",
+                "hermes",
+                "qjs",
+                "quickjs-warm",
+                "rhino",
+                "run-test262"
+            ]
+            .contains(kind),
             "{kind}"
         );
     }
