@@ -9,7 +9,7 @@ use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|printed: &[u8]| {
     let judged = |parts: &[&[u8]]| {
-        let output = Output { stdout: Captured::whole(&parts.concat()), ..Output::default() };
+        let output = Output { stdout: Captured::whole(parts.concat()), ..Output::default() };
         judge(&Judge::Subtests { rules: Vec::new(), process: vec![Outcome::Pass] }, &output, None)
     };
     let begin = b"Flotilla:Subtests:@\n";
