@@ -337,9 +337,12 @@ fn ip(peer: &PeerView) -> Option<&str> {
     Some(ip.trim_matches(['[', ']']))
 }
 
-/// `beta (10.0.0.2)`, as far as that is known.
+/// `beta (10.0.0.2)`, as far as that is known. Trust can arrive before the address, for which the key then stands.
 fn shown_peer(peer: &PeerView) -> String {
-    let address = ip(peer).map_or_else(|| peer.fingerprint.to_string(), ToOwned::to_owned);
+    let address = match ip(peer) {
+        Some(ip) => ip.to_owned(),
+        None => format!("key {}", peer.fingerprint.short()),
+    };
     shown(&PairedMachine {
         key: None,
         name: peer.name.clone(),
