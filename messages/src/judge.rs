@@ -413,7 +413,14 @@ pub struct Uncaught {
     pub phases: Option<PhaseSigns>,
     /// Whether the shell aborts after such an error, so that an abort is no crash.
     pub aborts: bool,
+    /// Whether the harness has added [`SEAL`] to the name of the expected error. A report without it is then of a value
+    /// that only reads like that error, such as a string.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sealed: bool,
 }
+
+/// What the harness of a negative test adds to the `name` of the error that it expects; see [`Uncaught::sealed`].
+pub const SEAL: &str = "$Sealed";
 
 /// Regular expressions for the report of a SyntaxError, from the match of [`Uncaught::pattern`] on. The first that matches
 /// counts. If none does, the phase is unknown, and only the error's type is checked.

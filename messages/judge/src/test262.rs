@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use flotilla_messages::judge::{END_MARK, HARNESS_LOADED, HarnessReport, PhaseSigns};
+use flotilla_messages::judge::{END_MARK, HARNESS_LOADED, HarnessReport, PhaseSigns, SEAL};
 use flotilla_messages::{Captured, Exit, Judge, Negative, Output, Phase, Uncaught};
 use regex::Regex;
 
@@ -79,6 +79,8 @@ struct ReportedError {
     kind: String,
     phase: Option<Phase>,
     line: String,
+    /// Whether the report shows that an object was thrown, and not a text with the name of an error.
+    is_object: bool,
 }
 
 /// Checks that a host's patterns for errors are usable.
@@ -142,12 +144,15 @@ fn parse_report(host: HostPatterns<'_>, pattern: &Regex, found: &First<'_>) -> O
     if let Some(kind) = captures.name("type") {
         // A group such as `[^:\n]*` takes the CR of a line's end.
         let name = kind.as_str().trim_end_matches('\r');
+        let unsealed = name.strip_suffix(SEAL);
+        let name = unsealed.unwrap_or(name);
         let phase = phase_of_error(host, name, found);
-        let line = line_at(kind.start());
+        let line = line_at(kind.start()).replacen(SEAL, "", 1);
         return Some(ShellReport::Error(ReportedError {
             kind: name.to_owned(),
             phase,
             line,
+            is_object: unsealed.is_some(),
         }));
     }
     if captures.name("rejection").is_some() {
@@ -161,6 +166,7 @@ fn parse_report(host: HostPatterns<'_>, pattern: &Regex, found: &First<'_>) -> O
         kind: kind.to_owned(),
         phase,
         line,
+        is_object: true,
     }))
 }
 
@@ -203,7 +209,7 @@ pub(super) fn failure<'t>(
         {
             Some(before_the_test(&found, harness))
         }
-        (Some(negative), Some(found)) => mismatch(&found, negative),
+        (Some(negative), Some(found)) => mismatch(&found, negative, host.uncaught),
         (Some(Negative { kind, .. }), None) => Some(format!(
             "expected a {kind}, but the output reports no error ({ended})"
         )),
@@ -252,7 +258,7 @@ fn before_the_test(found: &ReportedError, harness: HarnessReport) -> String {
 }
 
 /// How the error that ended a test differs from the expected one.
-fn mismatch(found: &ReportedError, negative: &Negative) -> Option<String> {
+fn mismatch(found: &ReportedError, negative: &Negative, uncaught: &Uncaught) -> Option<String> {
     let Negative { phase, kind } = negative;
     if found.kind != *kind {
         return Some(format!(
@@ -263,6 +269,10 @@ fn mismatch(found: &ReportedError, negative: &Negative) -> Option<String> {
     match found.phase {
         Some(other) if other != *phase => Some(format!(
             "the {kind} came in phase {other}, expected phase {phase}"
+        )),
+        _ if uncaught.sealed && !found.is_object => Some(format!(
+            "expected a {kind}, but the uncaught value only reads like one: {}",
+            shortened(&found.line)
         )),
         _ => None,
     }
@@ -348,6 +358,7 @@ mod tests {
             pattern: pattern.into(),
             phases: None,
             aborts: false,
+            sealed: false,
         }
     }
 
@@ -364,6 +375,37 @@ mod tests {
             kind: kind.into(),
         });
         failure(&output, negative.as_ref(), false, &uncaught())
+    }
+
+    #[test]
+    fn a_sealed_test_passes_only_with_the_seal() {
+        let uncaught = Uncaught {
+            pattern: r"(?m)^(?P<type>[\w$]+)(?:: |$)".into(),
+            phases: None,
+            aborts: false,
+            sealed: true,
+        };
+        let negative = Negative {
+            phase: Phase::Runtime,
+            kind: "TypeError".into(),
+        };
+        let judged = |stderr: &str| {
+            let output = Output {
+                exit: Exit::Code(1),
+                stderr: Captured::whole(stderr),
+                ..Output::default()
+            };
+            failure(&output, Some(&negative), false, &uncaught)
+        };
+        assert_eq!(judged("TypeError$Sealed: x"), None);
+        assert_eq!(
+            judged("TypeError: x").unwrap(),
+            "expected a TypeError, but the uncaught value only reads like one: TypeError: x"
+        );
+        assert_eq!(
+            judged("RangeError$Sealed: x").unwrap(),
+            "uncaught RangeError: x, expected a TypeError (phase runtime)"
+        );
     }
 
     #[test]
@@ -508,6 +550,7 @@ mod tests {
         };
         let uncaught = Uncaught {
             aborts: false,
+            sealed: false,
             pattern: r"(?m)^(?P<type>\w+): ".into(),
             phases: Some(phases),
         };

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_messages::judge::HarnessReport;
-use flotilla_messages::{Arg, Judge, Labels, Phase, Recipe, TestCase, WarmRun};
+use flotilla_messages::{Arg, Judge, Labels, Phase, Recipe, TestCase, Uncaught, WarmRun};
 use flotilla_os::{PathExt, ReadRoot};
 
 use super::TIMEOUT;
@@ -135,16 +135,26 @@ impl TestSource {
     }
 
     /// Returns how the test shows how far it has got, if `file` has the pieces of its compiled file.
-    fn marks(&self, goal: &Goal, file: &[Piece]) -> Marks {
+    fn marks(&self, host: &Host, goal: &Goal, file: &[Piece]) -> Marks {
         let in_own_file = goal.harness().unwrap_or_default();
         let has_harness = has_piece(file, Piece::Harness) || has_piece(in_own_file, Piece::Harness);
         let is_marked = self.matter.needs_end_mark() && has_piece(file, Piece::Mark);
         match (is_marked, has_harness) {
             (true, true) => Marks::End,
             (true, false) => Marks::BareEnd,
-            (false, true) if self.matter.negative.is_some() => Marks::HarnessLoaded,
+            (false, true) if self.matter.negative.is_some() => {
+                self.seal(host).unwrap_or(Marks::HarnessLoaded)
+            }
             (false, _) => Marks::None,
         }
+    }
+
+    /// Returns the marks that seal the name of the expected error, if the host would show that.
+    fn seal(&self, host: &Host) -> Option<Marks> {
+        if !host.prints_name || self.matter.has_flag("raw") {
+            return None;
+        }
+        Marks::sealed(self.matter.negative.as_ref()?)
     }
 
     /// Returns one half on this host, or `None` if the host cannot run such tests.
@@ -162,7 +172,7 @@ impl TestSource {
         };
         let negative = self.matter.negative.as_ref();
         let file = goal.file(negative.is_some_and(|negative| negative.phase == Phase::Parse));
-        let marks = self.marks(&goal, &file);
+        let marks = self.marks(host, &goal, &file);
         let harness = self.harness()?;
         if !harness.is_empty() {
             self.check_links(root)?;
@@ -174,8 +184,10 @@ impl TestSource {
             Vec::new()
         };
         let report = match marks {
-            Marks::HarnessLoaded if goal.is_one_program() => HarnessReport::Joined,
-            Marks::HarnessLoaded => HarnessReport::Apart,
+            Marks::HarnessLoaded | Marks::Sealed(_) if goal.is_one_program() => {
+                HarnessReport::Joined
+            }
+            Marks::HarnessLoaded | Marks::Sealed(_) => HarnessReport::Apart,
             _ => HarnessReport::Silent,
         };
         Ok(Some(StrictHalf {
@@ -191,7 +203,10 @@ impl TestSource {
             judge: Judge::Test262 {
                 negative: negative.cloned(),
                 asynchronous: self.matter.has_flag("async"),
-                uncaught: host.uncaught().clone(),
+                uncaught: Uncaught {
+                    sealed: matches!(marks, Marks::Sealed(_)),
+                    ..host.uncaught().clone()
+                },
                 harness: report,
                 marks_end: matches!(marks, Marks::End | Marks::BareEnd),
             },
@@ -200,10 +215,19 @@ impl TestSource {
 
     /// Returns the arguments of a warm engine and the recipe of one half there, or `None` if the test must run cold.
     pub fn warm_half(&self, host: &Host, strict: bool) -> Option<(Vec<Arg>, Recipe)> {
+        // A worker reports errors in its own way, which need not show a seal.
+        if self.seal(host).is_some() {
+            return None;
+        }
         let goal = host.warm.as_ref()?.goal(self, host.module.is_some())?;
         let harness = self.harness().ok()?;
         let pieces = goal.file(false);
-        let filling = host.filling(strict, &harness, self.marks(goal, &pieces), &self.file);
+        let filling = host.filling(
+            strict,
+            &harness,
+            self.marks(host, goal, &pieces),
+            &self.file,
+        );
         let recipe = filling.recipe(&pieces, goal.harness());
         Some((goal.args(&self.file), recipe))
     }

@@ -17,7 +17,8 @@ impl HostCheck {
     /// Whether no verdict can be trusted if the check fails.
     pub fn is_essential(&self) -> bool {
         // A test that must not parse throws something else if it does, so the phase of its error is a refinement.
-        (self.must_fail && self.matter != PARSE)
+        // So is the check of a thrown text, for which an engine would also fail each `assert.throws`.
+        (self.must_fail && self.matter != PARSE && self.title != LOOKALIKE.title)
             || [SCRIPT.title, SCRIPT_END.title].contains(&self.title)
             || WARM.iter().any(|(check, _)| check.title == self.title)
     }
@@ -85,6 +86,11 @@ pub const SYNTAX_ERROR: HostCheck = passes(
     PARSE,
     "var = ; // no RangeError: here",
 );
+const LOOKALIKE: HostCheck = fails(
+    "the output tells a TypeError from a text that reads like one",
+    ENGINE_ERROR.matter,
+    "throw 'TypeError: no error';",
+);
 pub const REJECTION: HostCheck = passes(
     "a test passes despite an unhandled promise rejection",
     "",
@@ -121,6 +127,7 @@ pub const ALL: &[HostCheck] = &[
         PARSE,
         "throw new SyntaxError('late');",
     ),
+    LOOKALIKE,
     passes(
         "tests are global scripts",
         "",

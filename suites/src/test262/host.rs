@@ -91,6 +91,8 @@ pub struct Host {
     /// Patterns that find the reason of a failure.
     pub reasons: Vec<String>,
     pub(super) uncaught: Uncaught,
+    /// Whether the shell reports an uncaught error by its `name`, so that a [seal](Marks::Sealed) shows.
+    pub(super) prints_name: bool,
     can_block: bool,
     /// The shell's flags for each feature, or flag of the frontmatter.
     flags: BTreeMap<String, Vec<String>>,
@@ -124,6 +126,7 @@ struct HostFile {
     warm: Option<WarmFile>,
     wpt: Option<WptHost>,
     error: Option<String>,
+    prints_name: Option<bool>,
     abort: Option<RawAbort>,
     reasons: Vec<String>,
     syntax_error: Option<PhaseSigns>,
@@ -292,6 +295,9 @@ impl Host {
         host.take_goals(&file)
             .map_err(|error| content(name, &error.to_string()))?;
         host.prelude = file.prelude_text.unwrap_or(host.prelude);
+        // What holds for the inherited pattern need not hold for a new one.
+        let inherited = host.prints_name && file.error.is_none();
+        host.prints_name = file.prints_name.unwrap_or(inherited);
         host.uncaught.pattern = file.error.unwrap_or(host.uncaught.pattern);
         host.uncaught.phases = file.syntax_error.or(host.uncaught.phases);
         if let Some(abort) = file.abort {
@@ -340,7 +346,9 @@ impl Host {
                 pattern: file.error.clone().ok_or_else(|| missing("error"))?,
                 phases: None,
                 aborts: false,
+                sealed: false,
             },
+            prints_name: false,
             can_block: file.can_block.ok_or_else(|| missing("can-block"))?,
             flags: BTreeMap::new(),
             left_out: Vec::new(),

@@ -121,6 +121,8 @@ struct Draft {
     error: String,
     /// Whether the shell aborts after an uncaught error.
     aborts: bool,
+    /// Whether the shell prints the `name` of an uncaught error.
+    prints_name: bool,
     /// The phases of errors that the pattern cannot name.
     unnamed: Vec<&'static str>,
     /// The sections for modules, if modules can run.
@@ -167,6 +169,7 @@ impl Draft {
             include_str!("../../../conf/hosts/probed.toml.in"),
             can_block = !self.has("cannot-block"),
             error = self.error,
+            prints_name = self.prints_name,
             abort = if self.aborts { "fail" } else { "crash" },
             prelude = PRELUDE,
             module = self.module.as_deref().unwrap_or(
@@ -346,6 +349,9 @@ impl ShellProbe {
             }
         }
         self.find_errors(&mut draft)?;
+        let mut sealing = draft.host()?;
+        sealing.prints_name = true;
+        draft.prints_name = self.works(&sealing, &[checks::OWN_ERROR, checks::ENGINE_ERROR])?;
         if draft.has("Promise") {
             self.find_rejections(&mut draft)?;
         }

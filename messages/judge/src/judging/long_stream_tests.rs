@@ -184,6 +184,7 @@ fn test262() -> impl Strategy<Value = Judge> {
             asynchronous,
             uncaught: Uncaught {
                 aborts: false,
+                sealed: false,
                 pattern: pattern.into(),
                 phases,
             },
