@@ -15,8 +15,10 @@ use flotilla_os::process::{Launcher, Orphans, RunId, keep_child_status, scratch}
 use flotilla_runtime::DeathWatch;
 use flotilla_scheduler::aggregator::{AggregatorMsg, ResultAggregator, VerdictPolicy};
 use flotilla_scheduler::changes::InputWatch;
-use flotilla_scheduler::peers::{RunParts, StopPeers};
-use flotilla_scheduler::{FailureLimit, RunEvent, Scheduler, SchedulerOptions, Stop, StopRequest};
+use flotilla_scheduler::peers::{LocalShare, RunParts, StopPeers};
+use flotilla_scheduler::{
+    Candidates, FailureLimit, Join, RunEvent, Scheduler, SchedulerOptions, Stop, StopRequest,
+};
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use tokio::time::MissedTickBehavior;
 
@@ -61,7 +63,8 @@ pub async fn drive(
     reporters: Vec<Box<dyn Reporter>>,
     stop: StopSource,
 ) -> Result<RunEnd, RunError> {
-    if options.jobs == 0 && options.peers.is_none() {
+    let local_share = local_share(&options);
+    if local_share != LocalShare::All && options.peers.is_none() {
         return Err(RunError::Nowhere);
     }
     // Signals, timers and actors all tell this task what has happened through one channel.
@@ -86,10 +89,16 @@ pub async fn drive(
     let scratch_dir = setup.scratch.clone();
     let (executor, join) = LocalExecutor::start(options.jobs, setup, options.sandbox, &run)
         .map_err(cannot("start the pool for tests"))?;
+    if local_share == LocalShare::SomeBuilds {
+        run.scheduler.do_send(Candidates::UNKNOWN);
+    }
 
     // Tests start as soon as an executor has joined, and none may start before the reaper guards it.
     let notices = guards.wait_ready();
-    run.scheduler.do_send(join);
+    run.scheduler.do_send(Join {
+        lacks: options.lacks,
+        ..join
+    });
     if options.isolates_serial {
         run.scheduler.do_send(ExecutorEvent {
             executor: LOCAL,
@@ -99,15 +108,9 @@ pub async fn drive(
     for notice in notices {
         run.aggregator.do_send(AggregatorMsg::notice(notice));
     }
-    let idle_local_executor = (options.jobs == 0).then_some(LOCAL);
-    let peers = options.peers.map(|peers| {
-        peers.start(
-            &options.root,
-            options.exec,
-            run.clone(),
-            idle_local_executor,
-        )
-    });
+    let peers = options
+        .peers
+        .map(|peers| peers.start(&options.root, options.exec, run.clone(), local_share));
 
     let terminal = RunTerminal {
         ctrl_z,
@@ -127,6 +130,16 @@ pub async fn drive(
     guards.finish(&executor);
     scratch::remove(&scratch_dir);
     result
+}
+
+fn local_share(options: &RunOptions) -> LocalShare {
+    if options.jobs == 0 {
+        LocalShare::Nothing(LOCAL)
+    } else if options.lacks.is_empty() {
+        LocalShare::All
+    } else {
+        LocalShare::SomeBuilds
+    }
 }
 
 /// Returns the conversion of an error that keeps the run from doing `what`.
@@ -218,7 +231,7 @@ fn start_actors(
     };
     if let Some(peers) = &options.peers {
         scheduling.infra_retries = peers.infra_retries();
-        scheduling.by_build = peers.has_several_platforms();
+        scheduling.by_build = peers.has_several_platforms() || !options.lacks.is_empty();
     }
     if let Some(known) = options.history.clone()
         && !options.unsorted

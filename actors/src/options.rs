@@ -24,6 +24,8 @@ pub struct RunOptions {
     pub root: ReadRoot,
     /// Number of tests that run at a time on this machine. 0: all tests run on peers.
     pub jobs: usize,
+    /// The [builds](flotilla_messages::Entry::build) that this machine cannot run. Only peers get their tests.
+    pub lacks: Vec<u32>,
     /// The command of the built-in shell. The test's arguments are appended to it; its program is an absolute path.
     pub builtin: Vec<OsString>,
     /// The environment of the tests. Nothing else is passed on.
@@ -80,6 +82,7 @@ impl RunOptions {
         Self {
             root,
             jobs,
+            lacks: Vec::new(),
             builtin: Vec::new(),
             env: Vec::new(),
             exec: ExecSettings::default(),
@@ -118,8 +121,8 @@ pub enum RunError {
         /// The system's error.
         source: io::Error,
     },
-    /// There are neither jobs on this machine nor peers.
-    #[error("no tests may run on this machine, and there are no peers")]
+    /// Tests cannot run on this machine, and there are no peers.
+    #[error("tests cannot run on this machine, and there are no peers")]
     Nowhere,
     /// An actor that lives as long as the run has died; its name.
     #[error("internal error: the {0} stopped unexpectedly")]

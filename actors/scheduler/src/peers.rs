@@ -25,6 +25,17 @@ pub struct RunParts {
     pub aggregator: Addr<ResultAggregator>,
 }
 
+/// Which tests of a run this machine takes. For the others, the run depends on peers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LocalShare {
+    /// It can run every test.
+    All,
+    /// It lacks some builds.
+    SomeBuilds,
+    /// It has no slots. This is its idle executor.
+    Nothing(ExecutorId),
+}
+
 /// Brings other machines into a run as executors.
 pub trait PeerSource: Debug {
     /// Returns how often a test that is suspected of killing executors runs alone on a peer before it is given up.
@@ -36,14 +47,13 @@ pub trait PeerSource: Debug {
     /// Whether commands such as ssh will be started on this machine. The processes that these leave are not the run's.
     fn launches_workers(&self) -> bool;
 
-    /// Begins to bring in peers for the tree at `root`. `idle_local_executor` is this machine's executor, if that runs no
-    /// tests. Must be called in an actix `System`.
+    /// Begins to bring in peers for the tree at `root`. Must be called in an actix `System`.
     fn start(
         self: Box<Self>,
         root: &Path,
         exec: ExecSettings,
         run: RunParts,
-        idle_local_executor: Option<ExecutorId>,
+        local_share: LocalShare,
     ) -> Recipient<StopPeers>;
 }
 

@@ -19,6 +19,8 @@ use crate::tree::root::TreeRoot;
 
 /// Why there are no peers. A run that wants any is refused earlier.
 pub type NoPeers = Infallible;
+/// Why tests could run nowhere. On this system, this machine takes all of them.
+pub type NoExecutors = Infallible;
 
 /// An option or a command that needs other machines.
 #[derive(Debug, thiserror::Error)]
@@ -71,11 +73,15 @@ impl Network {
         Ok(())
     }
 
+    pub fn lacks(&self) -> Vec<u32> {
+        Vec::new()
+    }
+
     pub fn uses_cache(&self, _: &Machines) -> bool {
         false
     }
 
-    pub async fn join(&mut self, _: &NetworkNeeds<'_>) -> Result<(), NoPeers> {
+    pub async fn join(&mut self, _: &NetworkNeeds<'_>) -> Result<(), NoExecutors> {
         Ok(())
     }
 

@@ -157,6 +157,19 @@ impl Products {
         programs
     }
 
+    /// Returns the programs that the selected tests run, each with the number of its [build](Entry::build).
+    pub fn programs_of_builds(&self) -> Vec<(u32, &Program)> {
+        let mut programs = Vec::new();
+        for (build, tree) in (0..).zip(self.trees()) {
+            for program in tree.suites.iter().flat_map(|suite| suite.kind.programs()) {
+                if !programs.contains(&(build, program)) {
+                    programs.push((build, program));
+                }
+            }
+        }
+        programs
+    }
+
     /// Returns the engine that runs scripts in the first build, whether or not the selected tests need it.
     pub fn main_engine(&self) -> Program {
         self.first().run.engine()

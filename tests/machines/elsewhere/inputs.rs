@@ -73,12 +73,11 @@ fn a_rebuilt_file_travels_as_a_difference_unless_its_base_is_damaged_or_gone() {
     }
 }
 
-#[test]
-fn a_worker_gets_the_build_that_fits_it_and_the_run_says_that_the_other_is_left() {
-    /// The place of the architecture in an ELF file, and the number of one on which nobody runs these tests.
+/// Returns a tree with two tests and two builds: `own`, and `foreign` for a processor on which nobody runs these tests.
+fn with_foreign_build() -> Fixture {
+    /// The place of the architecture in an ELF file, and the number of RISC-V.
     const MACHINE: (usize, u8) = (18, 243);
     let tree = Fixture::with(&[("a", "exit 0"), ("b", "exit 0")]);
-    let home = Fixture::new();
     for build in ["own", "foreign"] {
         support::copy(&tree.path("out"), &tree.path(&format!("builds/{build}")));
     }
@@ -87,11 +86,47 @@ fn a_worker_gets_the_build_that_fits_it_and_the_run_says_that_the_other_is_left(
     let mut padding = vec![0; SIZE];
     fastrand::Rng::with_seed(1).fill(&mut padding);
     tree.program("builds/foreign/d8", [foreign, padding].concat());
-    let (ran, sent) = on_worker(&tree, &home, &["--outdir=builds/foreign,builds/own"]);
+    tree
+}
+
+const BOTH_BUILDS: &str = "--outdir=builds/foreign,builds/own";
+
+#[test]
+fn each_machine_gets_the_build_that_fits_it_and_the_run_says_that_the_other_is_left() {
+    let tree = with_foreign_build();
+    for local_jobs in ["--local-jobs=0", "--local-jobs=1"] {
+        let (ran, sent) = on_worker(&tree, &Fixture::new(), &[BOTH_BUILDS, local_jobs]);
+        says(
+            &ran,
+            5,
+            &["2 passed", "2 not run", "a build for another platform"],
+        );
+        assert!(sent < SIZE, "{sent}");
+    }
+}
+
+#[test]
+fn a_foreign_build_is_left_without_verdicts_once_the_last_peer_is_given_up() {
+    let tree = with_foreign_build();
+    let home = Fixture::new();
+    let args = [BOTH_BUILDS, "--launch=exit 1"];
+    let ran = Ran(command(&tree.root(), &home.root(), &args).output().unwrap());
+    says(&ran, 5, &["2 passed", "2 not run", "no usable peers"]);
+}
+
+#[test]
+fn a_foreign_build_is_refused_without_peers_unless_it_has_an_emulator() {
+    let tree = with_foreign_build();
+    let home = Fixture::new();
+    let run = |args: &[&str]| Ran(command(&tree.root(), &home.root(), args).output().unwrap());
     says(
-        &ran,
-        5,
-        &["2 passed", "2 not run", "a build for another platform"],
+        &run(&[BOTH_BUILDS]),
+        2,
+        &["foreign/d8 is built for riscv64"],
     );
-    assert!(sent < SIZE, "{sent}");
+    says(
+        &run(&[BOTH_BUILDS, "--command-prefix=true"]),
+        0,
+        &["4 passed"],
+    );
 }

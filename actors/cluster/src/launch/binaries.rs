@@ -51,6 +51,14 @@ pub(super) fn platform(uname: &str) -> String {
         .to_lowercase()
 }
 
+/// Returns the architecture of a platform. Rust and `uname` have the same names for those that `runner` is released for.
+pub(super) fn arch(platform: &str) -> &str {
+    if platform == own_platform() {
+        return std::env::consts::ARCH;
+    }
+    platform.split_once('-').map_or(platform, |(arch, _)| arch)
+}
+
 /// Returns the name of this machine's platform, such as `x86_64-linux`.
 pub fn own_platform() -> String {
     let uname = rustix::system::uname();

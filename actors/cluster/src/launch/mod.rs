@@ -43,6 +43,11 @@ const STORE_COMPLAINTS: [&str; 5] = [
     "quota exceeded",
 ];
 
+/// A machine has this architecture, for which the run has no build.
+#[derive(Debug, thiserror::Error)]
+#[error("it has the architecture {0}, and no build of the run is for that")]
+pub struct UnfitError(pub String);
+
 /// Why a worker has not started. The text reads well after the worker's name and a colon.
 #[derive(Debug, thiserror::Error)]
 pub enum LaunchError {
@@ -74,6 +79,9 @@ pub enum LaunchError {
     /// A worker has not greeted in this time.
     #[error("no worker answered in {} s (peer-timeout in runner.toml)", .0.as_secs())]
     WorkerTimeout(Duration),
+    /// The host cannot run any build.
+    #[error(transparent)]
+    Unfit(#[from] UnfitError),
     /// Another program listens at the socket.
     #[error("it is not the socket of a worker")]
     OtherSocket,
@@ -203,10 +211,15 @@ impl Launchers {
     }
 
     /// Finds out whether a worker can be started, without sending or submitting anything. Returns what is known of it.
+    /// `fits` tells whether the run has a build for an architecture.
     ///
     /// # Errors
     /// [`LaunchError`]
-    pub async fn check(&self, start: &WorkerStart) -> Result<String, LaunchError> {
+    pub async fn check(
+        &self,
+        start: &WorkerStart,
+        fits: impl Fn(&str) -> bool,
+    ) -> Result<String, LaunchError> {
         match (start, &self.options.slurm) {
             (WorkerStart::Ssh(host), _) => {
                 let session =
@@ -215,6 +228,10 @@ impl Launchers {
                     let advice = start.way_out(&error.to_string());
                     error.with_advice(advice)
                 })?;
+                let arch = binaries::arch(&session.platform);
+                if !fits(arch) {
+                    return Err(UnfitError(arch.to_owned()).into());
+                }
                 Ok(match session.lacks {
                     Some(binary) => {
                         format!(

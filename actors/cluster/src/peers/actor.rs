@@ -19,8 +19,8 @@ use flotilla_os::starting_threads;
 use flotilla_runtime::{reactor_now, run_later};
 use flotilla_scheduler::aggregator::{AggregatorMsg, ResultAggregator};
 use flotilla_scheduler::changes::InputWatch;
-use flotilla_scheduler::peers::{RunParts, StopPeers};
-use flotilla_scheduler::{HowMany, PeersWanted, Rated, Rates, Scheduler, TimeLeft};
+use flotilla_scheduler::peers::{LocalShare, RunParts, StopPeers};
+use flotilla_scheduler::{Candidates, HowMany, PeersWanted, Rated, Rates, Scheduler, TimeLeft};
 use flotilla_store::inputs::{Bases, ScanError, Selection, StatCache, scan};
 
 use super::PeersOptions;
@@ -55,8 +55,7 @@ pub struct Peers {
     watch: Arc<InputWatch>,
     scheduler: Addr<Scheduler>,
     aggregator: Addr<ResultAggregator>,
-    /// The executor of this machine if it runs no tests. It is reported as lost when no peer is left.
-    idle_local_executor: Option<ExecutorId>,
+    local_share: LocalShare,
     /// Whether the inputs are looked for already, or known.
     scanned: bool,
     /// When that began, until a peer has joined.
@@ -128,7 +127,7 @@ impl Peers {
         root: &Path,
         exec: ExecSettings,
         run: RunParts,
-        idle_local_executor: Option<ExecutorId>,
+        local_share: LocalShare,
     ) -> Self {
         // Each link fills in what depends on its peer. The number of tests is set later.
         let packet = WorkPacket {
@@ -138,7 +137,7 @@ impl Peers {
             exec,
             ..WorkPacket::new(Engine::Builtin)
         };
-        let mut core = PeersCore::new(idle_local_executor.is_some(), peers.infra_wait);
+        let mut core = PeersCore::new(local_share != LocalShare::All, peers.infra_wait);
         if peers.launch.lobby.is_some() {
             core = core.listening();
         }
@@ -162,7 +161,7 @@ impl Peers {
             watch: run.watch,
             scheduler: run.scheduler,
             aggregator: run.aggregator,
-            idle_local_executor,
+            local_share,
             scanned: false,
             joining_since: None,
             job: None,
@@ -438,14 +437,18 @@ impl Peers {
             Effect::Part { peer, part } => self.report(EventKind::Peer(PeerNews { peer, part })),
             Effect::Notice(text) => self.notice(text),
             Effect::Candidates(candidates) => self.scheduler.do_send(candidates),
-            Effect::NoneLeft { reason } => {
-                if let Some(executor) = self.idle_local_executor {
-                    self.scheduler.do_send(ExecutorEvent {
-                        executor,
-                        kind: ExecutorEventKind::Lost { reason },
-                    });
-                }
-            }
+            Effect::NoneLeft { reason } => self.give_up(reason),
+        }
+    }
+
+    /// Tells the scheduler that the tests which this machine cannot run wait in vain.
+    fn give_up(&self, reason: String) {
+        if let LocalShare::Nothing(executor) = self.local_share {
+            let kind = ExecutorEventKind::Lost { reason };
+            self.scheduler.do_send(ExecutorEvent { executor, kind });
+        } else {
+            self.notice(reason);
+            self.scheduler.do_send(Candidates::default());
         }
     }
 

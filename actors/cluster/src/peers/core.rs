@@ -166,9 +166,9 @@ pub enum Effect {
     },
     /// Show a notice to the user.
     Notice(String),
-    /// Tell the scheduler how many peers are not given up. Only if nothing else runs tests.
+    /// Tell the scheduler how many peers are not given up. Only if the run depends on them.
     Candidates(Candidates),
-    /// No peer is left, and nothing else runs tests. Sent once.
+    /// No peer is left, and the run depends on them. Sent once.
     NoneLeft {
         /// Why no peer can be used.
         reason: String,
@@ -339,7 +339,7 @@ pub struct PeersCore {
 }
 
 impl PeersCore {
-    /// Creates the core. `alone` is true if no tests run on this machine; the run then ends `wait` after its last peer
+    /// Creates the core. `alone` is true if some or all tests cannot run on this machine; the run then ends `wait` after its last peer
     /// has left.
     pub fn new(alone: bool, wait: Duration) -> Self {
         Self {
@@ -853,7 +853,7 @@ impl PeersCore {
         known + usize::from(self.awaits_workers)
     }
 
-    /// Tells the scheduler of a run without local slots how many peers may yet run tests, or that none will.
+    /// Tells the scheduler of a run that depends on peers how many peers may yet run tests, or that none will.
     fn check_peers_remaining(&mut self, effects: &mut Vec<Effect>) {
         if !self.alone {
             return;

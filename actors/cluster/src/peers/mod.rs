@@ -12,11 +12,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Recipient};
-use flotilla_execution::executor::ExecutorId;
 use flotilla_messages::{ExecSettings, Fingerprint};
 use flotilla_net::link::Timing;
 use flotilla_net::trust::identity::Identity;
-use flotilla_scheduler::peers::{PeerSource, RunParts, StopPeers};
+use flotilla_scheduler::peers::{LocalShare, PeerSource, RunParts, StopPeers};
 use flotilla_store::inputs::Selection;
 
 use self::actor::Peers;
@@ -64,6 +63,15 @@ pub struct PeersOptions {
     pub daemon: Option<DaemonSession>,
 }
 
+impl PeersOptions {
+    /// Whether the run has a build for machines of this architecture.
+    pub fn has_build_for(&self, arch: &str) -> bool {
+        self.platforms
+            .iter()
+            .any(|(platform, _)| platform.fits(arch))
+    }
+}
+
 impl PeerSource for PeersOptions {
     fn infra_retries(&self) -> u32 {
         self.infra_retries
@@ -84,9 +92,9 @@ impl PeerSource for PeersOptions {
         root: &Path,
         exec: ExecSettings,
         run: RunParts,
-        idle_local_executor: Option<ExecutorId>,
+        local_share: LocalShare,
     ) -> Recipient<StopPeers> {
-        Peers::new(*self, root, exec, run, idle_local_executor)
+        Peers::new(*self, root, exec, run, local_share)
             .start()
             .recipient()
     }

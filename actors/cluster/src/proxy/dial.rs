@@ -16,6 +16,8 @@ use flotilla_net::trust::TrustedKeys;
 use flotilla_net::trust::identity::Identity;
 use tokio::sync::oneshot;
 
+use crate::launch::UnfitError;
+
 /// What all links of a run share. So do its clones.
 #[derive(Clone)]
 pub struct PortDialler {
@@ -58,12 +60,15 @@ pub enum CheckError {
     /// The link did not come up.
     #[error(transparent)]
     Link(#[from] End),
+    /// The peer cannot run any build.
+    #[error(transparent)]
+    Unfit(#[from] UnfitError),
     /// The link's actor has died.
     #[error(transparent)]
     Stopped(#[from] oneshot::error::RecvError),
 }
 
-/// Dials a port at which one of `keys` must answer. Returns what the peer says of itself.
+/// Dials a port at which one of `keys` must answer, on a machine whose architecture `fits`. Returns what the peer says of itself.
 ///
 /// # Errors
 /// [`CheckError`]
@@ -71,6 +76,7 @@ pub async fn check_port(
     address: SocketAddr,
     identity: &Identity,
     keys: Vec<Fingerprint>,
+    fits: impl Fn(&str) -> bool,
 ) -> Result<String, CheckError> {
     let admission = Admission::TrustedKeys(keys.into_iter().collect());
     let tls = Tls::new(identity.signing_key(), admission)?;
@@ -89,10 +95,16 @@ pub async fn check_port(
     );
     let result = answered.await?;
     settings.open.drained().await;
-    Ok(result?)
+    let Hello { os, arch, jobs, .. } = result?;
+    if !fits(&arch) {
+        return Err(UnfitError(untrusted_text(arch, NAME)).into());
+    }
+    let platform = untrusted_text(format!("{arch}-{os}"), NAME);
+    let plural = if jobs == 1 { "" } else { "s" };
+    Ok(format!("{platform}; {jobs} job{plural}"))
 }
 
-struct PortCheck(Option<oneshot::Sender<Result<String, End>>>);
+struct PortCheck(Option<oneshot::Sender<Result<Hello, End>>>);
 
 impl Actor for PortCheck {
     type Context = Context<Self>;
@@ -107,12 +119,7 @@ impl Handler<LinkNews<WorkMessage>> for PortCheck {
                 up.link.do_send(Close {
                     reason: "it was only a check".into(),
                 });
-                let Hello { os, arch, jobs, .. } = up.hello;
-                let plural = if jobs == 1 { "" } else { "s" };
-                Ok(format!(
-                    "{}; {jobs} job{plural}",
-                    untrusted_text(format!("{arch}-{os}"), NAME)
-                ))
+                Ok(up.hello)
             }
             LinkEvent::Ended(end) => Err(end),
             _ => return,

@@ -14,7 +14,7 @@ pub struct Platform {
 
 impl Platform {
     /// Whether a machine of this architecture can run the platform's engines.
-    pub(super) fn fits(&self, arch: &str) -> bool {
+    pub(crate) fn fits(&self, arch: &str) -> bool {
         match &self.engine {
             Engine::Builtin => true,
             Engine::Native(native) => runs_on(&native.arch, arch),

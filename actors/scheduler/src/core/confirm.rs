@@ -48,7 +48,7 @@ impl SchedulerCore {
             && !self.reruns.has(index)
         {
             let denial = attempt.denial();
-            if self.may_confirm(peer, attempt.may_be_due_to_machine()) {
+            if self.may_confirm(index, peer, attempt.may_be_due_to_machine()) {
                 let peer = peer.clone();
                 self.hold(
                     leased,
@@ -126,10 +126,10 @@ impl SchedulerCore {
         true
     }
 
-    fn may_confirm(&self, peer: &str, is_suspect: bool) -> bool {
+    fn may_confirm(&self, index: Index, peer: &str, is_suspect: bool) -> bool {
         self.confirmations.wants(peer, is_suspect)
             && !self.ending.has_begun()
-            && self.executors.has_local()
+            && self.runs_locally(index)
     }
 
     /// Holds a peer's unexpected result until this machine has run the test, too.
@@ -218,7 +218,7 @@ impl SchedulerCore {
         for index in std::mem::take(&mut self.confirmations.to_lease) {
             let held = self.confirmations.held.get(&index);
             if held.is_some_and(|held| {
-                self.may_confirm(&held.peer, held.attempt.may_be_due_to_machine())
+                self.may_confirm(index, &held.peer, held.attempt.may_be_due_to_machine())
             }) {
                 self.confirmations.to_lease.push_back(index);
             } else {

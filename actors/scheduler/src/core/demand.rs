@@ -19,12 +19,9 @@ impl SchedulerCore {
         if self.is_ending() {
             return None;
         }
-        if self.table.waiting() == 0
-            && self
-                .refusals
-                .first(|index| self.is_refused_by_all(index))
-                .is_some()
-        {
+        let is_refused = |index| self.is_refused_by_all(index);
+        let is_any_refused = self.table.waiting() == 0 && self.refusals.first(is_refused).is_some();
+        if is_any_refused || self.has_unfit_tests() {
             // Another peer may be able to run that test: twice as many try it each time.
             return Some(self.executors.len());
         }

@@ -84,6 +84,24 @@ impl Executors {
         self.local().any(|executor| executor.credit > 0)
     }
 
+    /// Whether this machine runs tests, and can run the build of those with this constraint.
+    pub(super) fn runs_locally(&self, constraint: Constraint) -> bool {
+        self.local()
+            .any(|executor| executor.credit > 0 && executor.fits(constraint))
+    }
+
+    /// Returns the executors that run tests: the peers, and this machine unless it has no slots.
+    pub(super) fn working(&self) -> impl Iterator<Item = &Executor> {
+        self.iter()
+            .map(|(_, executor)| executor)
+            .filter(|executor| !executor.is_local() || executor.credit > 0)
+    }
+
+    /// Whether no executor can run the build of tests with this constraint.
+    pub(super) fn none_fits(&self, constraint: Constraint) -> bool {
+        !self.working().any(|executor| executor.fits(constraint))
+    }
+
     /// Returns the executors of a peer: more than one if it left and joined again before its loss was noticed.
     pub(super) fn belonging_to(&self, peer: &str) -> Vec<ExecutorId> {
         self.iter()

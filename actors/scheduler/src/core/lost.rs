@@ -178,6 +178,7 @@ impl SchedulerCore {
         }
         let is_untried = |(id, executor): (ExecutorId, &Executor)| {
             executor.is_usable()
+                && executor.fits(self.table.constraint(index))
                 && !self.strikes.died_on(index, &executor.place)
                 && !self.was_unable_to(id, index)
         };
@@ -202,7 +203,7 @@ impl SchedulerCore {
     /// Gives up a test that is neither queued nor leased, if it is a suspect that nobody is left to try. Returns whether
     /// it did.
     pub(super) fn give_up_suspect(&self, index: Index, effects: &mut Vec<Effect>) -> bool {
-        if self.executors.has_local() {
+        if self.runs_locally(index) {
             return false;
         }
         let Some(reason) = self.strikes.exhausted(index) else {

@@ -198,11 +198,11 @@ impl SchedulerCore {
     /// here, so that it is not moved again and again.
     fn bring_home(&mut self, lease: LeaseId, idle: &[Idle]) {
         let is_local = |id| self.executors.get(id).is_some_and(Executor::is_local);
-        let at_peer = self
+        let may_come_home = self
             .leases
             .get(lease)
-            .is_some_and(|leased| !is_local(leased.executor));
-        if at_peer
+            .is_some_and(|leased| !is_local(leased.executor) && self.runs_locally(leased.index));
+        if may_come_home
             && idle.iter().any(|&(_, id)| is_local(id))
             && let Some(index) = self.hand_back(lease, |from| taken_back(from, "it is late there"))
         {

@@ -27,6 +27,7 @@ use flotilla_messages::{Place, Why};
 
 use super::SchedulerCore;
 use super::effect::Effect;
+use super::executors::Executor;
 use super::leases::Leased;
 use super::table::Index;
 use crate::aggregator::{AggregatorMsg, Attempt};
@@ -153,7 +154,7 @@ impl SchedulerCore {
         if self.reruns.wants_solitude(index) && executor.leased > 0 {
             return false;
         }
-        if self.executors.has_local() {
+        if self.runs_locally(index) {
             return executor.is_local();
         }
         if self.strikes.is_suspect(index) && self.strikes.exhausted(index).is_none() {
@@ -162,11 +163,10 @@ impl SchedulerCore {
         // A second opinion is worth more, so the peer on which the test failed gets it only if no other can.
         let last = self.reruns.last_attempt(index);
         let same = |place: &Place| last.is_some_and(|last| last.place == *place);
-        !same(&executor.place)
-            || !self
-                .executors
-                .iter()
-                .any(|(_, other)| other.is_usable() && !same(&other.place))
+        let constraint = self.table.constraint(index);
+        let is_other =
+            |other: &Executor| other.is_usable() && other.fits(constraint) && !same(&other.place);
+        !same(&executor.place) || !self.executors.working().any(is_other)
     }
 
     /// Notes whether the attempt of this lease, which has just been answered, was disturbed.

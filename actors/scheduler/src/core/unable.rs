@@ -4,6 +4,8 @@
 //! peer that is away may yet come back for it.
 //!
 //! A test that this machine cannot run is an infrastructure error too: a full disk says nothing about the engine.
+//!
+//! A build for another platform is known beforehand, and its tests wait for an executor that it fits.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -14,6 +16,7 @@ use flotilla_messages::{Place, Why};
 
 use super::SchedulerCore;
 use super::effect::Effect;
+use super::executors::Executor;
 use super::leases::Leased;
 use super::table::Index;
 
@@ -103,44 +106,62 @@ impl SchedulerCore {
         self.refusals.has(index, executor) || (is_kept_local && !self.executors.is_local(executor))
     }
 
-    /// Whether only peers run tests, and all that have joined were unable to run this one.
+    /// Whether this machine runs tests, and can run the build of this one.
+    pub(super) fn runs_locally(&self, index: Index) -> bool {
+        self.executors.runs_locally(self.table.constraint(index))
+    }
+
+    /// Whether only peers can run this test, and each that has joined was unable to, or lacks its build.
     pub(super) fn is_refused_by_all(&self, index: Index) -> bool {
+        let constraint = self.table.constraint(index);
         let mut peers = self
             .executors
             .iter()
             .filter(|(_, executor)| !executor.is_local())
             .peekable();
-        !self.executors.has_local()
+        !self.runs_locally(index)
             && peers.peek().is_some()
-            && peers.all(|(peer, _)| self.refusals.has(index, peer))
+            && peers.all(|(id, peer)| self.refusals.has(index, id) || !peer.fits(constraint))
+    }
+
+    fn count_peers(&self) -> usize {
+        self.executors.len() - self.executors.local().count()
     }
 
     fn is_any_peer_awaited(&self, now: Instant) -> bool {
-        let present = self.executors.len() - self.executors.local().count();
-        self.absences.is_any_awaited(now, present)
+        self.absences.is_any_awaited(now, self.count_peers())
     }
 
-    /// Ends a run without local slots once all that is left are tests of builds that fit none of its peers.
+    /// Whether there are executors, and tests wait whose build fits none of them.
+    pub(super) fn has_unfit_tests(&self) -> bool {
+        let is_unfit = |constraint| self.executors.none_fits(constraint);
+        self.executors.working().next().is_some() && self.table.has_constrained(is_unfit)
+    }
+
+    /// Ends the run once all that is left are tests of builds that fit no executor, and no peer is awaited.
     pub(super) fn notice_unfit(&mut self, now: Instant, effects: &mut Vec<Effect>) {
-        if !self.all_found || self.leases.live() > 0 || self.executors.has_local() {
+        if !self.all_found || self.leases.live() > 0 || self.executors.working().next().is_none() {
             return;
         }
-        let peers = || {
-            self.executors
-                .iter()
-                .map(|(_, it)| it)
-                .filter(|it| !it.is_local())
-        };
-        // A peer that has credit and no test has been offered all that waits.
-        let are_idle = peers().all(|peer| peer.has_credit() && !peer.lacks.is_empty());
-        if !are_idle || peers().next().is_none() || self.is_any_peer_awaited(now) {
+        // An executor that has credit and no test has been offered all that waits.
+        let is_done = |executor: &Executor| executor.has_credit() && !executor.lacks.is_empty();
+        if !self.executors.working().all(is_done) {
             return;
         }
-        let is_unfit = |constraint| !peers().any(|peer| peer.fits(constraint));
-        if self.table.has_constrained(is_unfit) || self.reruns.waiting() > 0 {
-            let reason =
-                "the remaining tests are of a build for another platform than those of the peers";
+        // As long as no peer is there, it is for the source of peers to say when it has given up the last one.
+        let is_deserted = self.count_peers() == 0;
+        if self.is_any_peer_awaited(now) || (is_deserted && self.absences.candidates.peers > 0) {
+            return;
+        }
+        let is_unfit = |index| self.executors.none_fits(self.table.constraint(index));
+        if self.has_unfit_tests() || self.refusals.first(is_unfit).is_some() {
+            let reason = "the remaining tests are of a build for another platform than those of this run's machines";
             self.break_off(now, reason.into(), effects);
+        } else if self.reruns.waiting() > 0 {
+            effects.push(Effect::notice(
+                "no more reruns: no machine fits their build".to_owned(),
+            ));
+            self.end_reruns(effects);
         }
     }
 
@@ -225,7 +246,7 @@ impl Refusals {
     }
 }
 
-/// The peers that a run without local slots has not given up.
+/// The peers that a run has not given up, if some of its tests cannot run on this machine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Message)]
 #[rtype(result = "()")]
 pub struct Candidates {
@@ -235,6 +256,15 @@ pub struct Candidates {
     pub reserve: bool,
     /// How long one that is away is waited for (`--infra-wait`).
     pub wait: Duration,
+}
+
+impl Candidates {
+    /// The state before the peers have been looked for: any may come.
+    pub const UNKNOWN: Self = Self {
+        peers: 0,
+        reserve: true,
+        wait: Duration::ZERO,
+    };
 }
 
 /// Whether it is worth waiting for a peer.

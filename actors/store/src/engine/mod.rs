@@ -47,8 +47,6 @@ pub struct Survey {
     pub libraries: BTreeMap<String, PathBuf>,
     /// The first engine that is not an ELF program, such as a script: it is unknown what it loads.
     pub not_elf: Option<PathBuf>,
-    /// The architecture of the engines, if they were built for another one than this machine runs.
-    pub foreign_arch: Option<&'static str>,
 }
 
 /// Why it is unknown what engines need, or why that cannot be sent. The message reads well after "cannot ".
@@ -84,9 +82,6 @@ pub fn survey(engines: &[PathBuf], environment: &[PathBuf]) -> Result<Survey, Su
         match read_elf(engine)? {
             // A program that is started through a link finds libraries next to itself, not next to the link.
             Some(object) => {
-                found.foreign_arch = found
-                    .foreign_arch
-                    .or(object.kind.arch().filter(|arch| !runs_here(arch)));
                 let path = engine.real_path().unwrap_or_else(|_| engine.clone());
                 open.push((path, object, Vec::new()));
             }
@@ -136,6 +131,12 @@ pub fn survey(engines: &[PathBuf], environment: &[PathBuf]) -> Result<Survey, Su
     versions.retain(|version| !sent.contains(&version.library));
     found.versions = highest(versions);
     Ok(found)
+}
+
+/// Returns the architecture of an ELF program, if it is another one than this machine runs.
+pub fn foreign_arch(program: &Path) -> Option<&'static str> {
+    let arch = read_elf(program).ok()??.kind.arch()?;
+    (!runs_here(arch)).then_some(arch)
 }
 
 /// Whether this machine may run programs for an architecture.

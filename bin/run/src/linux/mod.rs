@@ -8,6 +8,7 @@
 //! - [`survey`] asks the machines of a request whether they can be used, for `runner peers`.
 
 mod executors;
+mod foreign;
 mod grants;
 mod network;
 mod sandbox;
@@ -15,6 +16,6 @@ mod survey;
 
 pub use executors::ExecutorsError;
 pub use grants::home_with_key;
-pub use network::{Network, NetworkNeeds, NoPeers};
+pub use network::{Network, NetworkNeeds, NoExecutors};
 pub use sandbox::{SandboxError, SandboxedCommands, sandbox};
 pub use survey::{ExecutorRow, MachineSurvey, survey};

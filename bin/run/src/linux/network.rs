@@ -26,12 +26,13 @@ use flotilla_os::{ReadRoot, unix_seconds};
 use flotilla_report::ReportFiles;
 use flotilla_scheduler::peers::PeerSource;
 use flotilla_scheduler::{ASSUMED_SLOTS, INFRA_RETRIES};
-use flotilla_store::engine::{SurveyError, runs_on, survey};
+use flotilla_store::engine::{SurveyError, foreign_arch, runs_on, survey};
 use flotilla_store::inputs::{Placed, Selection};
 use flotilla_suites::{Bound, Inputs, Outside, Products, RESERVED};
 use tokio::task::JoinHandle;
 
 use super::executors::{Executors, ExecutorsError, credentials};
+use super::foreign::{ForeignBuild, foreign_builds};
 use super::grants::{GrantError, announce, grants};
 use crate::request::{CacheMode, Machines, NetworkUse, Request};
 use crate::slots::descriptors_for;
@@ -64,6 +65,8 @@ pub struct Network {
     pub(super) why_no_daemons: Option<NoPeers>,
     /// Machines that the daemon knows but the run cannot use, with the reasons.
     pub unusable: Vec<PeerNews>,
+    /// The builds that this machine cannot run.
+    pub(super) foreign: Vec<ForeignBuild>,
     /// The executors that the run starts or calls itself.
     executors: Executors,
     /// The session with the local daemon, which holds this run's claim on slots and reports changes of peers.
@@ -93,6 +96,20 @@ impl From<PeersError> for NoPeers {
     fn from(reason: PeersError) -> Self {
         Self::new(reason, false)
     }
+}
+
+/// Tests cannot run on this machine, and there are no peers for them.
+#[derive(Debug, thiserror::Error)]
+pub enum NoExecutors {
+    /// This machine has no slots.
+    #[error("cannot run tests with --local-jobs=0: {0}")]
+    NoSlots(#[source] NoPeers),
+    /// A build is for another processor.
+    #[error(
+        "{0}, which this machine cannot run, and no peer is used: {1}\n    \
+        to run it in an emulator: --command-prefix"
+    )]
+    Foreign(ForeignBuild, #[source] NoPeers),
 }
 
 /// What keeps a run from using peers.
@@ -160,6 +177,7 @@ impl Network {
     pub fn new(needs: &NetworkNeeds<'_>) -> Result<Self, ExecutorsError> {
         let executors = Executors::new(needs.request, needs.program)?;
         Ok(Self {
+            foreign: foreign_builds(needs.tree, needs.request),
             executors,
             ..Self::default()
         })
@@ -182,8 +200,8 @@ impl Network {
     /// Looks for the peers of a run, and says why there are none if the user counts on them.
     ///
     /// # Errors
-    /// No test could run anywhere.
-    pub async fn join(&mut self, needs: &NetworkNeeds<'_>) -> Result<(), NoPeers> {
+    /// Some tests could run nowhere.
+    pub async fn join(&mut self, needs: &NetworkNeeds<'_>) -> Result<(), NoExecutors> {
         self.find(needs).await;
         if let Some(why) = &self.why_no_daemons
             && !why.is_expected
@@ -194,7 +212,12 @@ impl Network {
             .why_not
             .take_if(|why| !why.is_expected && needs.slots == 0)
         {
-            return Err(why);
+            return Err(NoExecutors::NoSlots(why));
+        }
+        if let Some(build) = self.foreign.first()
+            && let Some(why) = self.why_not.take()
+        {
+            return Err(NoExecutors::Foreign(build.clone(), why));
         }
         match &self.why_not {
             Some(why) if why.is_expected => log::debug!("no peers are used: {why}"),
@@ -202,6 +225,16 @@ impl Network {
             None => {}
         }
         Ok(())
+    }
+
+    /// Returns the numbers of the builds that this machine cannot run.
+    pub fn lacks(&self) -> Vec<u32> {
+        self.foreign.iter().map(|build| build.number).collect()
+    }
+
+    /// Whether some tests can run only on other machines.
+    fn is_needed(&self, needs: &NetworkNeeds<'_>) -> bool {
+        needs.slots == 0 || !self.foreign.is_empty()
     }
 
     /// Looks for peers, and claims slots from the local daemon.
@@ -312,7 +345,7 @@ impl Network {
         let machines = &needs.request.machines;
         let asked_for = machines.network == NetworkUse::Wanted
             || !machines.peer.is_empty()
-            || needs.slots == 0 && !has_others;
+            || self.is_needed(needs) && !has_others;
         let named = needs.request.machines.home.is_some();
         let Some(home) = Home::find(needs.request.machines.home.clone()) else {
             return Err(NoPeers::new(PeersError::NoHome, !asked_for));
@@ -383,7 +416,7 @@ impl Network {
             format!(": {}", reasons.join("; "))
         };
         // A trusted peer that is away now may be back soon.
-        let others_join = needs.slots > 0 && peers.iter().any(|peer| !peer.chain.is_empty());
+        let others_join = !self.is_needed(needs) && peers.iter().any(|peer| !peer.chain.is_empty());
         if targets.is_empty() && !others_join {
             return Err(NoPeers::new(PeersError::NoneUsable(reasons), !asked_for));
         }
@@ -459,7 +492,8 @@ impl Network {
                     reason: "the limit of open files allows no more peers".into(),
                 },
             }));
-        let at_once = !machines.peer.is_empty() || !self.executors.is_empty() || needs.slots == 0;
+        let at_once =
+            !machines.peer.is_empty() || !self.executors.is_empty() || self.is_needed(needs);
         let after = machines.network_min_seconds.or(at_once.then_some(0));
         Ok(PeersOptions {
             identity: found.identity,
@@ -626,7 +660,10 @@ fn platforms(needs: &NetworkNeeds<'_>) -> Result<Vec<(Platform, Selection)>, Pee
     // A build without an architecture has only the built-in shell, which runs everywhere.
     let mut archs = Vec::new();
     for inputs in &builds {
-        let foreign = survey(&inputs.programs, &needs.root.library_path)?.foreign_arch;
+        let foreign = inputs
+            .programs
+            .iter()
+            .find_map(|program| foreign_arch(program));
         archs.push(inputs.native.then_some(foreign.unwrap_or(ARCH)));
     }
     let mut machines: Vec<&str> = archs.iter().flatten().copied().collect();

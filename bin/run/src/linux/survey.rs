@@ -57,9 +57,14 @@ pub fn survey(needs: &NetworkNeeds<'_>) -> Result<MachineSurvey, ExecutorsError>
 }
 
 async fn ask_network(mut network: Network, needs: &NetworkNeeds<'_>) -> MachineSurvey {
-    let jobs = match needs.slots {
-        0 => Err("--local-jobs=0"),
-        slots => Ok(counted(slots, "job")),
+    let jobs = counted(needs.slots, "job");
+    let jobs = match network.foreign.as_slice() {
+        _ if needs.slots == 0 => Err("--local-jobs=0".to_owned()),
+        [] => Ok(jobs),
+        [first, ..] if network.foreign.len() == needs.tree.trees().count() => {
+            Err(first.to_string())
+        }
+        [first, ..] => Ok(format!("{jobs}, but not for all builds: {first}")),
     };
     let mut rows = vec![ExecutorRow::new("this machine", "", jobs)];
     network.find(needs).await;
@@ -125,6 +130,7 @@ async fn ask(target: Target, peers: Rc<PeersOptions>, launchers: Rc<Launchers>) 
         reach,
         key,
     } = target;
+    let fits = |arch: &str| peers.has_build_for(arch);
     match reach {
         Reach::Port(address) => {
             let keys = key.map_or_else(|| peers.trusted.clone(), |key| vec![key]);
@@ -133,7 +139,7 @@ async fn ask(target: Target, peers: Rc<PeersOptions>, launchers: Rc<Launchers>) 
                 Some(0) => text,
                 Some(seconds) => format!("{text}; joins after {seconds} s (--network-min-seconds)"),
             };
-            let checked = check_port(address, &peers.identity, keys).await;
+            let checked = check_port(address, &peers.identity, keys, fits).await;
             ExecutorRow::new(&name, "peerd", checked.map(later))
         }
         Reach::Worker(start) => {
@@ -151,7 +157,7 @@ async fn ask(target: Target, peers: Rc<PeersOptions>, launchers: Rc<Launchers>) 
             {
                 name = format!("{name} to {}", slurm.pilots);
             }
-            ExecutorRow::new(&name, by, launchers.check(&start).await)
+            ExecutorRow::new(&name, by, launchers.check(&start, fits).await)
         }
         Reach::Gateway => {
             let gateway = peers.gateway.as_ref().map(Arc::clone);

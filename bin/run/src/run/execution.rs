@@ -180,7 +180,7 @@ impl Execution<'_> {
             sandbox = Some(linux::sandbox(&plan.root, &plan.products, program).await?);
         }
         network.listen()?;
-        network.join(&needs).await.map_err(RunError::NoExecutors)?;
+        network.join(&needs).await?;
         Ok(Executors {
             slots,
             sandbox,
@@ -281,6 +281,7 @@ impl Execution<'_> {
         RunOptions {
             root: ReadRoot::clone(&plan.root),
             jobs: executors.slots,
+            lacks: network.lacks(),
             builtin: shell_command(program),
             reaper: Some(reaper_command(program)),
             env: if request.subject.sandbox {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use flotilla_messages::{Conclusion, ExitCode, RunEnd, StopReason, TestReport};
 use flotilla_report::ReportError;
 
-use crate::linux::{ExecutorsError, NoPeers, SandboxError};
+use crate::linux::{ExecutorsError, NoExecutors, SandboxError};
 use crate::outputs::Finished;
 use crate::plan::PlanError;
 use crate::request::{ProgramError, Recalled};
@@ -72,9 +72,9 @@ pub enum RunError {
     /// The settings of other machines cannot be followed.
     #[error(transparent)]
     Executors(#[from] ExecutorsError),
-    /// Only other machines may run tests, and there are none.
-    #[error("cannot run tests with --local-jobs=0: {0}")]
-    NoExecutors(#[source] NoPeers),
+    /// Only other machines can run some tests, and there are none.
+    #[error(transparent)]
+    NoExecutors(#[from] NoExecutors),
     /// The tests cannot be confined.
     #[error("cannot use --sandbox: {0}")]
     Sandbox(#[from] SandboxError),

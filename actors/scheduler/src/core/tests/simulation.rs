@@ -7,6 +7,7 @@ use std::num::NonZeroUsize;
 use proptest::prelude::*;
 
 use super::*;
+use crate::Candidates;
 use crate::core::assign::MAX_ALWAYS_SWEPT;
 
 #[derive(Clone, Copy, Debug)]
@@ -121,10 +122,16 @@ struct World {
     failures: u64,
     /// Number of infrastructure errors, which are among the `results`.
     given_up: u64,
+    /// Whether each executor can run only one of the two builds.
+    by_build: bool,
 }
 
 fn is_serial(test: CaseId) -> bool {
     test.0.is_multiple_of(5)
+}
+
+fn build_of(test: CaseId) -> u32 {
+    u32::from(test.0.is_multiple_of(2))
 }
 
 impl World {
@@ -141,6 +148,7 @@ impl World {
         let SchedulerOptions {
             reruns,
             failure_limit: limit,
+            by_build,
             ..
         } = options;
         let mut world = Self {
@@ -162,9 +170,19 @@ impl World {
             limit,
             failures: 0,
             given_up: 0,
+            by_build,
         };
+        if by_build {
+            world.handle(Input::Candidates(Candidates::UNKNOWN));
+        }
         world.join(2, 1, true);
         world
+    }
+
+    /// Returns the build that an executor cannot run. This machine always lacks the same one.
+    fn lacks(&self, executor: ExecutorId, local: bool) -> Option<u32> {
+        let build = u32::from(local || executor.0.is_multiple_of(3));
+        self.by_build.then_some(build)
     }
 
     fn join(&mut self, credit: usize, max_heavy: usize, local: bool) {
@@ -186,7 +204,7 @@ impl World {
         );
         self.handle(Input::Joined {
             executor,
-            lacks: Vec::new(),
+            lacks: Vec::from_iter(self.lacks(executor, local)),
             place,
             credit,
             slots: None,
@@ -301,11 +319,13 @@ impl World {
 
     fn assigned(&mut self, executor: ExecutorId, leases: Vec<Lease>) {
         assert!(!self.stopping, "a lease after the stop");
+        let lacks = self.lacks(executor, self.executors[&executor].local);
         let executor = self
             .executors
             .get_mut(&executor)
             .expect("a lease for nobody");
         for lease in leases {
+            assert_ne!(Some(build_of(lease.test)), lacks, "the build does not fit");
             let done = self.results.contains_key(&lease.test);
             assert!(!done, "a lease for a test that has its result");
             let twice = executor
@@ -401,7 +421,7 @@ impl World {
                     let id = CaseId(self.known * 3);
                     self.groups.extend(group.map(|group| (id, group)));
                     entries.push(Entry {
-                        build: 0,
+                        build: build_of(id),
                         priority: None,
                         id,
                         slow,
@@ -609,6 +629,28 @@ proptest! {
             world.step(Step::Lose { executor: 0, death: Some(Death::JobProcess) });
         }
         world.join(2, 1, false);
+        for _ in 0..20 {
+            world.step(Step::Wait { millis: 10_000 });
+            world.finish();
+        }
+        prop_assert_eq!((world.over, world.results.len() as u64), (Some(world.given_up), world.known));
+    }
+
+    #[test]
+    fn a_build_that_this_machine_lacks_gets_its_results_from_peers(
+        steps in steps(), confirm_failures in confirm(), reruns in reruns(),
+    ) {
+        let mut world = World::with(SchedulerOptions { reruns, confirm_failures, by_build: true, ..SchedulerOptions::default() });
+        for step in steps {
+            world.step(step);
+        }
+        while world.executors.len() > 1 {
+            world.step(Step::Lose { executor: 0, death: Some(Death::JobProcess) });
+        }
+        // Of two peers in a row, at least one fits the build that this machine lacks.
+        world.join(2, 1, false);
+        world.join(2, 1, false);
+        world.handle(Input::Candidates(Candidates::default()));
         for _ in 0..20 {
             world.step(Step::Wait { millis: 10_000 });
             world.finish();

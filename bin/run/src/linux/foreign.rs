@@ -1,0 +1,75 @@
+//! Builds for another processor than this machine's. Their tests are left to peers.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use flotilla_store::engine::foreign_arch;
+use flotilla_suites::Products;
+
+use crate::request::Request;
+use crate::tree::engines::program_file;
+
+/// A build that this machine cannot run.
+#[derive(Clone, Debug)]
+pub struct ForeignBuild {
+    /// The [number](flotilla_messages::Entry::build) of the build.
+    pub(super) number: u32,
+    /// The first of its programs that is for another processor.
+    program: PathBuf,
+    arch: &'static str,
+}
+
+impl fmt::Display for ForeignBuild {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} is built for {}", self.program.display(), self.arch)
+    }
+}
+
+/// Returns the builds under test that this machine cannot run.
+pub(super) fn foreign_builds(products: &Products, request: &Request) -> Vec<ForeignBuild> {
+    let mut found: Vec<ForeignBuild> = Vec::new();
+    // A prefix may be an emulator.
+    let prefix = request.invocation.command_prefix.as_deref();
+    if prefix.is_some_and(|prefix| !prefix.is_empty()) {
+        return found;
+    }
+    for (number, program) in products.programs_of_builds() {
+        if found.iter().any(|build| build.number == number) {
+            continue;
+        }
+        let Some(program) = program_file(program, request) else {
+            continue;
+        };
+        let Some(arch) = foreign_arch(&program) else {
+            continue;
+        };
+        // A program that must be confined is not tried.
+        if request.subject.sandbox || !is_emulated(&program) {
+            found.push(ForeignBuild {
+                number,
+                program,
+                arch,
+            });
+        }
+    }
+    found
+}
+
+/// Whether the kernel starts a program for another processor, through an emulator of binfmt_misc.
+///
+/// Only an attempt tells, since a container has the emulators of its host, but not their list.
+fn is_emulated(program: &Path) -> bool {
+    let mut command = Command::new(program);
+    command
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null());
+    let Ok(mut child) = command.spawn() else {
+        return false;
+    };
+    // Both calls fail only if the process is gone already.
+    let _ = child.kill();
+    let _ = child.wait();
+    true
+}
