@@ -7,6 +7,8 @@ RUSTDOCFLAGS="-D warnings" step cargo doc --workspace --no-deps --locked --quiet
 # In the same directory, most dependencies are there already.
 step cargo check --quiet --locked --manifest-path fuzz/Cargo.toml --target-dir "$target"
 step cargo clippy -p flotilla-os --features portable --locked -- -D warnings
+# The whole workspace has the features `for-tests`, which the programs must not need.
+step cargo check --quiet --locked
 # The README's first command.
 step cargo run --locked --no-default-features -- --root tests/demo
 
