@@ -64,6 +64,14 @@ impl fmt::Display for SubtestStatus {
     }
 }
 
+/// The name of the suite of the Web Platform Tests.
+pub const WPT: &str = "wpt";
+
+/// Splits the name or the URL of a test before its query or fragment, which chooses a variant of its file.
+pub fn split_variant(name: &str) -> (&str, &str) {
+    name.split_at(name.find(['?', '#']).unwrap_or(name.len()))
+}
+
 /// The word for the harness in the place of a subtest's name.
 pub const HARNESS_WORD: &str = "harness";
 /// The word by which a list allows a subtest to have no result.

@@ -22,6 +22,7 @@ pub mod for_tests;
 pub mod interrupts;
 #[cfg(target_os = "linux")]
 pub mod linux;
+mod locking;
 pub mod machine;
 mod paths;
 pub mod process;
@@ -39,6 +40,7 @@ pub use errors::{
     starting_threads,
 };
 pub use files::os_string;
+pub use locking::lock;
 pub use machine::host_name;
 pub use paths::PathExt;
 pub use read_root::{DirEntry, OutsideError, ReadRoot, open, read};

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::SubtestRule;
 use flotilla_messages::nearest::{hint, nearest};
+use flotilla_messages::subtests::WPT;
 
 use super::file::StatusFile;
 use super::outcomes::Outcomes;
@@ -377,8 +378,6 @@ pub fn matches_nothing(file: &Path, line: usize, text: &str, condition: &str) ->
 
 /// The suite whose test names are often written without the suite, as paths in its own repository.
 const TEST262: &str = "test262";
-/// The suite whose files may be several tests.
-const WPT: &str = "wpt";
 /// The directories of test262's own tests. In a tree of several suites, they show that a name is about test262.
 pub(super) const TEST262_DIRS: [&str; 8] = [
     "annexB",

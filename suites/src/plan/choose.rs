@@ -427,7 +427,7 @@ impl<'a> SelectionContext<'a> {
         let mut entries: Vec<_> = entries.collect::<Result<_, _>>().map_err(cannot)?;
         // The root is the directory of suites only for the sake of these two.
         if self.run.options.test_root.as_deref() == Some(Path::new("")) {
-            entries.retain(|it| it.file_name() == "test" || it.file_name() == "tests");
+            entries.retain(|entry| entry.file_name() == "test" || entry.file_name() == "tests");
         }
         Ok(entries)
     }

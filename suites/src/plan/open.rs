@@ -244,10 +244,14 @@ struct Unsettled {
 
 /// Gives each suite with unknown code the runner's answer, or a doubt. Returns those that are not refused.
 fn settle(opened: Vec<Unsettled>, inquiry: &Inquiry<'_>, notes: &mut Notes) -> Vec<Suite> {
-    let asked = opened.iter().filter(|it| it.unknown.is_some());
-    let asked: Vec<&Suite> = asked.map(|it| &it.suite).collect();
+    let asked = opened.iter().filter(|open| open.unknown.is_some());
+    let asked: Vec<&Suite> = asked.map(|open| &open.suite).collect();
     let mut answers = inquiry.ask(&asked).into_iter();
     let mut doubted: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    let mut cast_doubt = |suite: &mut Suite, doubt: String| {
+        suite.doubt = doubt_from(std::slice::from_ref(&doubt));
+        doubted.entry(doubt).or_default().push(suite.name.clone());
+    };
     let mut suites = Vec::new();
     for Unsettled {
         mut suite,
@@ -270,8 +274,7 @@ fn settle(opened: Vec<Unsettled>, inquiry: &Inquiry<'_>, notes: &mut Notes) -> V
                     let doubt = format!(
                         "{path} is of no known version, and was not asked for its tests: {why}"
                     );
-                    suite.doubt = doubt_from(std::slice::from_ref(&doubt));
-                    doubted.entry(doubt).or_default().push(name.clone());
+                    cast_doubt(&mut suite, doubt);
                 }
                 (Err(AnswerError::NotAsked(why)), Some(unreadable)) => {
                     let reason =
@@ -295,8 +298,7 @@ fn settle(opened: Vec<Unsettled>, inquiry: &Inquiry<'_>, notes: &mut Notes) -> V
             let doubt = format!(
                 "{code} is of no known version, so output is judged as in those that are known"
             );
-            suite.doubt = doubt_from(std::slice::from_ref(&doubt));
-            doubted.entry(doubt).or_default().push(suite.name.clone());
+            cast_doubt(&mut suite, doubt);
         }
         suite.doubt = doubt_from(&not_understood).or(suite.doubt);
         notes.not_understood.extend(not_understood);

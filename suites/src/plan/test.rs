@@ -3,9 +3,10 @@
 //! skipped.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use flotilla_messages::{CaseId, Entry, Labels};
+use flotilla_os::lock;
 
 use super::instance::{Instance, InstanceKey, Past, SkipReason};
 use super::tree::{Suite, Tree};
@@ -372,11 +373,6 @@ impl Skipped {
     pub fn unable(&self) -> BTreeMap<String, u64> {
         lock(&self.unable).clone()
     }
-}
-
-/// Locks a value that no panic can leave half written.
-pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

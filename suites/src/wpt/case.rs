@@ -7,11 +7,12 @@ use flotilla_messages::case::normalize;
 use flotilla_messages::hash::hash;
 use flotilla_messages::judge::END_MARK;
 use flotilla_messages::recipe::quoted;
+use flotilla_messages::subtests::split_variant;
 use flotilla_messages::{Arg, Judge, Labels, Outcome, Part, Recipe, TestCase, Trial};
 use flotilla_os::PathExt;
 
 use super::HARNESS;
-use super::meta::{Meta, split_variant};
+use super::meta::Meta;
 use super::server::{self, Need, is_template};
 use super::suite::WptSuite;
 use crate::files::read;

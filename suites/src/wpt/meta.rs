@@ -62,11 +62,6 @@ pub fn variants(checkout: &ReadRoot, file: &str) -> Vec<String> {
     Meta::read(&String::from_utf8_lossy(&source)).variants
 }
 
-/// Splits a name or a URL before its query or fragment.
-pub fn split_variant(name: &str) -> (&str, &str) {
-    name.split_at(name.find(['?', '#']).unwrap_or(name.len()))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

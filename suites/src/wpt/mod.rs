@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_messages::case::normalize;
+use flotilla_messages::subtests::{WPT, split_variant};
 use flotilla_os::{PathExt, ReadRoot};
 
 use self::suite::WptSuite;
@@ -25,7 +26,7 @@ mod server;
 mod suite;
 
 /// The name of the suite.
-pub const SUITE: &str = "wpt";
+pub const SUITE: &str = WPT;
 /// The harness, in a checkout.
 const HARNESS: &str = "resources/testharness.js";
 
@@ -107,7 +108,7 @@ impl WptTree {
         if self.checkout.join(path).is_dir() {
             return vec![Pattern::Below(path.into())];
         }
-        let (file, variant) = meta::split_variant(path);
+        let (file, variant) = split_variant(path);
         let name = file.strip_suffix(".js").unwrap_or(file);
         if !variant.is_empty() {
             return vec![Pattern::Exact(format!("{name}{variant}"))];

@@ -3,11 +3,12 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use flotilla_messages::subtests::split_variant;
 use flotilla_messages::{Program, Service, Trial};
 use flotilla_os::ReadRoot;
 
 use super::case::{WptPrepared, trial};
-use super::meta::{split_variant, variants};
+use super::meta::variants;
 use super::server::{self, SERVER};
 use crate::files::select::NameFilter;
 use crate::files::walk::{FoundFile, WalkRules, walk};

@@ -4,12 +4,13 @@ use std::ffi::OsString;
 use std::io::{self, Read};
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use flotilla_messages::JOIN_SECRET_VARIABLE;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_net::link::Duplex;
+use flotilla_os::lock;
 use flotilla_os::machine::own_program;
 use flotilla_os::process::marker;
 use flotilla_os::process::preparation::{self, PrepareStep};
@@ -50,16 +51,12 @@ struct Terminator(Pid, Arc<Mutex<CommandState>>);
 
 impl Drop for Terminator {
     fn drop(&mut self) {
-        if locked(&self.1).status.is_none() {
+        if lock(&self.1).status.is_none() {
             // The command has no group of its own in its first moments.
             let _ = kill_process_group(self.0, Signal::TERM)
                 .or_else(|_| kill_process(self.0, Signal::TERM));
         }
     }
-}
-
-fn locked(state: &Mutex<CommandState>) -> MutexGuard<'_, CommandState> {
-    state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Starts a command. It has no terminal, so it cannot prompt and gets no Ctrl-C, and it gets SIGTERM if this process
@@ -125,12 +122,12 @@ fn follow(mut child: Child, state: &Mutex<CommandState>) {
             "a launcher says: {}",
             untrusted_text(buffer[..count].trim_ascii(), LONG)
         );
-        let kept = &mut locked(state).stderr;
+        let kept = &mut lock(state).stderr;
         kept.extend_from_slice(&buffer[..count]);
         kept.drain(..kept.len().saturating_sub(KEPT));
     }
     let status = child.wait().ok();
-    locked(state).status = status;
+    lock(state).status = status;
 }
 
 /// Runs a command to its end, for at most `limit`. Returns its output and its last words, or why it has failed.
@@ -168,12 +165,12 @@ impl CommandWatch {
 
     /// Returns how the command has ended, if it has.
     pub(super) fn status(&self) -> Option<ExitStatus> {
-        locked(&self.state).status
+        lock(&self.state).status
     }
 
     /// Returns the last lines of standard error as one line.
     pub(super) fn last_words(&self) -> Option<String> {
-        let state = locked(&self.state);
+        let state = lock(&self.state);
         last_lines(
             String::from_utf8_lossy(&state.stderr)
                 .rsplit(BEGUN)

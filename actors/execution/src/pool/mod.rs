@@ -22,6 +22,7 @@ mod client_paths;
 mod control;
 mod debugging;
 mod evidence;
+mod once_map;
 mod permits;
 mod prerequisites;
 mod residents;

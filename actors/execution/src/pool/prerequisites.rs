@@ -1,14 +1,16 @@
 //! What must work on this machine before a test's outcome counts: the trial of its engine, and its
 //! setup command. Each runs once in a pool.
 
-use std::collections::BTreeMap;
 use std::error::Error;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Mutex;
 
 use flotilla_messages::judge::END_MARK;
 use flotilla_messages::untrusted::LONG;
 use flotilla_messages::{Output, SetupCommand, TestCase, Trial, shell_words, untrusted_lines};
+use flotilla_os::lock;
 use flotilla_os::process::ProcessError;
+
+use super::once_map::OnceMap;
 
 /// The trials of a run's engines. Each runs once, under the conditions of the first test of its engine that ends.
 pub(super) struct Trials {
@@ -41,7 +43,7 @@ impl Trials {
             if trial.program != case.program {
                 continue;
             }
-            let mut passed = passed.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut passed = lock(passed);
             if passed.is_none() {
                 let failure = match run(&trial.beside(case)) {
                     // The next test tries again.
@@ -151,7 +153,7 @@ type SetupResult = Option<Result<(), SetupError>>;
 /// Runs each setup command once, before the first test that needs it.
 #[derive(Debug, Default)]
 pub(super) struct Setups {
-    done: Mutex<BTreeMap<SetupCommand, Arc<Mutex<SetupResult>>>>,
+    done: OnceMap<SetupCommand, Result<(), SetupError>>,
 }
 
 impl Setups {
@@ -162,14 +164,8 @@ impl Setups {
         command: &SetupCommand,
         run: impl FnOnce() -> SetupResult,
     ) -> SetupResult {
-        let result = {
-            let mut done = self.done.lock().unwrap_or_else(PoisonError::into_inner);
-            match done.get(command) {
-                Some(result) => Arc::clone(result),
-                None => Arc::clone(done.entry(command.clone()).or_default()),
-            }
-        };
-        let mut result = result.lock().unwrap_or_else(PoisonError::into_inner);
+        let cell = self.done.cell(command);
+        let mut result = lock(&cell);
         if result.is_none() {
             *result = run();
         }
@@ -179,6 +175,7 @@ impl Setups {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
     use std::sync::mpsc;
     use std::time::Duration;
 

@@ -1,20 +1,20 @@
 //! Starts each [`Service`] before the first test that needs it, and ends it with the pool.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use flotilla_messages::service::{Ports, port_placeholder};
 use flotilla_messages::{Arg, LeaseId, Service, SetupCommand, shell_words};
-use flotilla_os::WriteRoot;
 use flotilla_os::process::{
     Launch, Launcher, Limits, ProcessError, StopStage, StopSwitch, Worker, scratch,
 };
+use flotilla_os::{WriteRoot, lock};
 
+use super::once_map::OnceMap;
 use super::prerequisites::last_words;
 
 /// The time between two looks at the ports of a service that starts.
@@ -170,22 +170,22 @@ fn write_file(mut text: String, ports: &Ports, place: &ServicePlace) -> io::Resu
 }
 
 /// Starts a service, and waits until it is ready. Returns `None` if `switch` is raised meanwhile.
-fn start(
-    service: &Service,
-    place: &ServicePlace,
-    switch: &StopSwitch,
-) -> Option<Result<Server, String>> {
+fn start(service: &Service, place: &ServicePlace, switch: &StopSwitch) -> Option<ServiceState> {
     let timeout = service.command.timeout;
     let mut how = String::new();
     for _ in 0..MAX_STARTS {
         let mut server = match Server::spawn(service, place) {
             Ok(server) => server,
-            Err(error) => return Some(Err(format!("cannot start on loopback: {error}"))),
+            Err(error) => {
+                return Some(ServiceState::Failed(format!(
+                    "cannot start on loopback: {error}"
+                )));
+            }
         };
         let begun = Instant::now();
         while !server.has_ended() {
             if server.answers() {
-                return Some(Ok(server));
+                return Some(ServiceState::Running(server));
             }
             if switch.is_raised() {
                 return None;
@@ -193,7 +193,7 @@ fn start(
             if begun.elapsed() > timeout {
                 let seconds = timeout.as_secs_f64();
                 let how = server.end();
-                return Some(Err(format!(
+                return Some(ServiceState::Failed(format!(
                     "did not answer on its ports within {seconds} s, and {how}"
                 )));
             }
@@ -201,16 +201,20 @@ fn start(
         }
         how = server.end();
     }
-    Some(Err(how))
+    Some(ServiceState::Failed(how))
 }
 
-/// A service that runs, or why it does not; `None` before its first start has come to either.
-type ServiceState = Option<Result<Server, String>>;
+/// What has become of a service that was started.
+enum ServiceState {
+    Running(Server),
+    /// The service does not run. The text reads well after its name.
+    Failed(String),
+}
 
 /// The services of a pool's tests. One that has failed is not started again: its tests might find another state there.
 #[derive(Default)]
 pub(super) struct Services {
-    states: Mutex<BTreeMap<Service, Arc<Mutex<ServiceState>>>>,
+    states: OnceMap<Service, ServiceState>,
 }
 
 impl Services {
@@ -222,43 +226,36 @@ impl Services {
         place: impl FnOnce() -> ServicePlace,
         switch: &StopSwitch,
     ) -> Option<Result<Ports, ServiceError>> {
-        let state = self.state_of(service);
+        let state = self.states.cell(service);
         let mut state = lock(&state);
         if state.is_none() {
             *state = start(service, &place(), switch);
         }
         Some(match state.as_ref()? {
-            Ok(server) => Ok(server.ports.clone()),
-            Err(why) => Err(ServiceError::new(service, why.clone())),
+            ServiceState::Running(server) => Ok(server.ports.clone()),
+            ServiceState::Failed(why) => Err(ServiceError::new(service, why.clone())),
         })
     }
 
     /// Checks that a service still answers, so that the test which has just ended could rely on it.
     pub(super) fn check(&self, service: &Service) -> Result<(), ServiceError> {
-        let state = self.state_of(service);
+        let state = self.states.cell(service);
         let mut state = lock(&state);
-        if let Some(Ok(server)) = &mut *state
+        if let Some(ServiceState::Running(server)) = &mut *state
             && !server.answers()
         {
-            *state = Some(Err(format!("stopped answering, and {}", server.end())));
+            let why = format!("stopped answering, and {}", server.end());
+            *state = Some(ServiceState::Failed(why));
         }
         match &*state {
-            Some(Ok(_)) => Ok(()),
-            Some(Err(why)) => Err(ServiceError::new(service, why.clone())),
+            Some(ServiceState::Running(_)) => Ok(()),
+            Some(ServiceState::Failed(why)) => Err(ServiceError::new(service, why.clone())),
             None => Err(ServiceError::new(service, "was ended".into())),
         }
     }
 
     /// Kills all services.
     pub(super) fn end(&self) {
-        lock(&self.states).clear();
+        self.states.clear();
     }
-
-    fn state_of(&self, service: &Service) -> Arc<Mutex<ServiceState>> {
-        Arc::clone(lock(&self.states).entry(service.clone()).or_default())
-    }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use flotilla_messages::subtests::split_variant;
 use flotilla_messages::{
     CaseId, Cases, Labels, Outcome, SubtestStatus, Subtests, TestName, TestReport,
 };
@@ -42,7 +43,7 @@ impl Score {
     fn of_subtests(subtests: &Subtests) -> Self {
         let passed = subtests
             .named()
-            .filter(|one| one.status == SubtestStatus::Pass);
+            .filter(|subtest| subtest.status == SubtestStatus::Pass);
         Self {
             passed: passed.count() as u64,
             skipped: 0,
@@ -280,7 +281,7 @@ impl Scorer {
             (name.to_string(), module.as_str())
         } else if is_of_suite {
             // The query of a variant may have slashes.
-            let file = name.name.split('?').next().unwrap_or_default();
+            let (file, _) = split_variant(&name.name);
             let directory = file
                 .rsplit_once('/')
                 .map_or(".", |(directory, _)| directory);

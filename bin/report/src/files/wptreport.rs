@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use flotilla_messages::subtests::split_variant;
 use flotilla_messages::{Event, EventKind, Outcome, Reporter, SubtestStatus, Subtests, TestReport};
 use flotilla_suites::WPT;
 use serde_json::{Value, json};
@@ -52,7 +53,7 @@ impl WptReport {
 
 /// Returns the URL by which WPT knows a test: `/url/a.any.html?1-10`.
 fn url_of(name: &str) -> String {
-    let (stem, variant) = name.split_at(name.find(['?', '#']).unwrap_or(name.len()));
+    let (stem, variant) = split_variant(name);
     format!("/{stem}.html{variant}")
 }
 
