@@ -64,7 +64,7 @@ pub async fn drive(
     stop: StopSource,
 ) -> Result<RunEnd, RunError> {
     let local_share = local_share(&options);
-    if local_share != LocalShare::All && options.peers.is_none() {
+    if options.jobs == 0 && options.peers.is_none() {
         return Err(RunError::Nowhere);
     }
     // Signals, timers and actors all tell this task what has happened through one channel.
@@ -89,7 +89,7 @@ pub async fn drive(
     let scratch_dir = setup.scratch.clone();
     let (executor, join) = LocalExecutor::start(options.jobs, setup, options.sandbox, &run)
         .map_err(cannot("start the pool for tests"))?;
-    if local_share == LocalShare::SomeBuilds {
+    if local_share == LocalShare::SomeBuilds && options.peers.is_some() {
         run.scheduler.do_send(Candidates::UNKNOWN);
     }
 
@@ -227,11 +227,12 @@ fn start_actors(
             local_slots: NonZeroUsize::new(options.jobs),
         },
         unsorted: options.unsorted,
+        by_build: !options.lacks.is_empty(),
         ..SchedulerOptions::default()
     };
     if let Some(peers) = &options.peers {
         scheduling.infra_retries = peers.infra_retries();
-        scheduling.by_build = peers.has_several_platforms() || !options.lacks.is_empty();
+        scheduling.by_build |= peers.has_several_platforms();
     }
     if let Some(known) = options.history.clone()
         && !options.unsorted

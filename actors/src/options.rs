@@ -121,8 +121,8 @@ pub enum RunError {
         /// The system's error.
         source: io::Error,
     },
-    /// Tests cannot run on this machine, and there are no peers.
-    #[error("tests cannot run on this machine, and there are no peers")]
+    /// There are neither jobs on this machine nor peers.
+    #[error("no tests may run on this machine, and there are no peers")]
     Nowhere,
     /// An actor that lives as long as the run has died; its name.
     #[error("internal error: the {0} stopped unexpectedly")]

@@ -115,18 +115,35 @@ fn a_foreign_build_is_left_without_verdicts_once_the_last_peer_is_given_up() {
 }
 
 #[test]
-fn a_foreign_build_is_refused_without_peers_unless_it_has_an_emulator() {
+fn without_peers_a_foreign_build_gets_verdicts_only_in_an_emulator() {
     let tree = with_foreign_build();
     let home = Fixture::new();
     let run = |args: &[&str]| Ran(command(&tree.root(), &home.root(), args).output().unwrap());
+    let foreign = "foreign/d8 is built for riscv64";
+    says(&run(&["--outdir=builds/foreign"]), 2, &[foreign]);
+    says(&run(&[BOTH_BUILDS]), 5, &[foreign, "2 passed", "2 not run"]);
+    let baseline = format!("--baseline={}", tree.path("builds/own").display());
+    let compared = run(&["--outdir=builds/foreign", &baseline]);
+    says(&compared, 2, &[foreign, "--baseline cannot be used"]);
+    let emulated = run(&[BOTH_BUILDS, "--command-prefix=true"]);
+    says(&emulated, 0, &[foreign, "4 passed"]);
+}
+
+#[test]
+fn runner_peers_says_no_to_machines_that_no_build_fits() {
+    let tree = with_foreign_build();
+    let home = Fixture::new();
+    let store = home.root().display().to_string();
+    let launch = format!("--launch={} worker --store={store}", runner_path());
+    let asked = |builds| {
+        let mut peers = command(&tree.root(), &home.root(), &["peers", &launch, builds]);
+        Ran(peers.output().unwrap())
+    };
+    let lines = ["is built for riscv64", "no build of the run is for that"];
+    says(&asked("--outdir=builds/foreign"), 1, &lines);
     says(
-        &run(&[BOTH_BUILDS]),
-        2,
-        &["foreign/d8 is built for riscv64"],
-    );
-    says(
-        &run(&[BOTH_BUILDS, "--command-prefix=true"]),
+        &asked(BOTH_BUILDS),
         0,
-        &["4 passed"],
+        &["not for all builds", "its worker answers"],
     );
 }

@@ -20,6 +20,7 @@ use std::time::Duration;
 
 use flotilla_messages::SshHost;
 use flotilla_messages::amount::bytes;
+use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_net::join::SecretError;
 use flotilla_net::link::{ByteStream, WORKER, begin, find_line};
 use tokio::io::BufReader;
@@ -246,6 +247,13 @@ impl Launchers {
             (WorkerStart::Pilot(_), Some(slurm)) => {
                 slurm::check(slurm, &self.options.program).await
             }
+            (WorkerStart::Command(command), _) => {
+                let (_, arch) = self.launch(command, &drop).await?;
+                if !fits(&arch) {
+                    return Err(UnfitError(arch).into());
+                }
+                Ok("its worker answers".into())
+            }
             // A connection would use the worker up.
             (WorkerStart::Socket(path), _) => {
                 path.metadata()?;
@@ -258,12 +266,40 @@ impl Launchers {
         }
     }
 
+    /// Runs the command of a worker. Returns its stream once it has greeted, and its architecture.
+    async fn launch(
+        &self,
+        command: &str,
+        tell: &dyn Fn(String),
+    ) -> Result<(Box<dyn ByteStream>, String), LaunchError> {
+        let argv = ["/bin/sh", "-c", command].map(Into::into).into();
+        let (mut stream, mut watch) = process::start(&self.options.program, argv).await?;
+        let explain = async {
+            sleep(SILENT).await;
+            if let Some(words) = watch.last_words() {
+                tell(format!("is not ready yet; its command says: {words}"));
+            }
+            std::future::pending().await
+        };
+        let greeting = tokio::select! {
+            greeting = timeout(self.limit, find_line(&mut stream, &[WORKER])) => greeting,
+            never = explain => never,
+        };
+        match greeting {
+            Ok(Ok((_, arch))) => Ok((Box::new(stream), untrusted_text(arch, NAME))),
+            Ok(Err(stdout)) => Err(LaunchError::Failed(format!(
+                "its command started no worker: {}",
+                watch.failure(&stdout).await
+            ))),
+            Err(_) => Err(LaunchError::WorkerTimeout(self.limit).with_words(watch.last_words())),
+        }
+    }
+
     async fn greeted(
         &self,
         start: &WorkerStart,
         tell: &dyn Fn(String),
     ) -> Result<Box<dyn ByteStream>, LaunchError> {
-        let late = LaunchError::WorkerTimeout(self.limit);
         match start {
             WorkerStart::Ssh(host) => {
                 let session =
@@ -271,27 +307,8 @@ impl Launchers {
                 Ok(Box::new(session.start(host, tell).await?))
             }
             WorkerStart::Command(command) => {
-                let argv = ["/bin/sh", "-c", command].map(Into::into).into();
-                let (mut stream, mut watch) = process::start(&self.options.program, argv).await?;
-                let explain = async {
-                    sleep(SILENT).await;
-                    if let Some(words) = watch.last_words() {
-                        tell(format!("is not ready yet; its command says: {words}"));
-                    }
-                    std::future::pending().await
-                };
-                let greeting = tokio::select! {
-                    greeting = timeout(self.limit, find_line(&mut stream, &[WORKER])) => greeting,
-                    never = explain => never,
-                };
-                match greeting {
-                    Ok(Ok(_)) => Ok(Box::new(stream)),
-                    Ok(Err(stdout)) => Err(LaunchError::Failed(format!(
-                        "its command started no worker: {}",
-                        watch.failure(&stdout).await
-                    ))),
-                    Err(_) => Err(late.with_words(watch.last_words())),
-                }
+                let (stream, _) = self.launch(command, tell).await?;
+                Ok(stream)
             }
             WorkerStart::Socket(path) => {
                 let stream = UnixStream::connect(path)
@@ -301,7 +318,7 @@ impl Launchers {
                 match timeout(self.limit, find_line(&mut stream, &[WORKER])).await {
                     Ok(Ok(_)) => Ok(Box::new(stream)),
                     Ok(Err(_)) => Err(LaunchError::OtherSocket),
-                    Err(_) => Err(late),
+                    Err(_) => Err(LaunchError::WorkerTimeout(self.limit)),
                 }
             }
             WorkerStart::Pilot(number) => self.pilots.take(*number).await,

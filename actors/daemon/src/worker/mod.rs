@@ -233,7 +233,7 @@ impl WorkPort {
             reason: error.to_string(),
         };
         let mut stream = stream.map_err(failed)?;
-        match greet(&mut *stream, "").await {
+        match greet(&mut *stream, std::env::consts::ARCH).await {
             Ok(Reception::Begin) => drop(self.serve(stream).await),
             Ok(Reception::Leave(_)) => {}
             Err(error) if has_left(&error) => {}

@@ -29,11 +29,6 @@ impl fmt::Display for ForeignBuild {
 /// Returns the builds under test that this machine cannot run.
 pub(super) fn foreign_builds(products: &Products, request: &Request) -> Vec<ForeignBuild> {
     let mut found: Vec<ForeignBuild> = Vec::new();
-    // A prefix may be an emulator.
-    let prefix = request.invocation.command_prefix.as_deref();
-    if prefix.is_some_and(|prefix| !prefix.is_empty()) {
-        return found;
-    }
     for (number, program) in products.programs_of_builds() {
         if found.iter().any(|build| build.number == number) {
             continue;
@@ -51,6 +46,12 @@ pub(super) fn foreign_builds(products: &Products, request: &Request) -> Vec<Fore
                 program,
                 arch,
             });
+        }
+    }
+    let prefix = request.invocation.command_prefix.as_deref();
+    if prefix.is_some_and(|prefix| !prefix.is_empty()) {
+        for build in found.drain(..) {
+            notice!("runner: {build}, so --command-prefix is taken for an emulator");
         }
     }
     found

@@ -110,12 +110,15 @@ pub enum NoExecutors {
         to run it in an emulator: --command-prefix"
     )]
     Foreign(ForeignBuild, #[source] NoPeers),
+    /// Failures are to be compared with a baseline, which only this machine does.
+    #[error("--baseline cannot be used, since {0}: the baseline runs on this machine")]
+    Baseline(ForeignBuild),
 }
 
 /// What keeps a run from using peers.
 #[derive(Debug, thiserror::Error)]
 enum PeersError {
-    #[error("--no-network is set")]
+    #[error("--no-network is set, or implied by another option")]
     Off,
     #[error("on this system, peers are used only with --network")]
     OffByDefault,
@@ -202,6 +205,11 @@ impl Network {
     /// # Errors
     /// Some tests could run nowhere.
     pub async fn join(&mut self, needs: &NetworkNeeds<'_>) -> Result<(), NoExecutors> {
+        if let Some(build) = self.foreign.first()
+            && needs.request.policy.baseline.is_some()
+        {
+            return Err(NoExecutors::Baseline(build.clone()));
+        }
         self.find(needs).await;
         if let Some(why) = &self.why_no_daemons
             && !why.is_expected
@@ -214,12 +222,17 @@ impl Network {
         {
             return Err(NoExecutors::NoSlots(why));
         }
-        if let Some(build) = self.foreign.first()
+        if self.lacks_all(needs)
             && let Some(why) = self.why_not.take()
         {
-            return Err(NoExecutors::Foreign(build.clone(), why));
+            return Err(NoExecutors::Foreign(self.foreign[0].clone(), why));
         }
         match &self.why_not {
+            Some(why) if !self.foreign.is_empty() => {
+                for build in &self.foreign {
+                    notice!("runner: warning: {build}, so its tests need peers, but: {why}");
+                }
+            }
             Some(why) if why.is_expected => log::debug!("no peers are used: {why}"),
             Some(why) => notice!("runner: all tests run on this machine: {why}"),
             None => {}
@@ -230,6 +243,11 @@ impl Network {
     /// Returns the numbers of the builds that this machine cannot run.
     pub fn lacks(&self) -> Vec<u32> {
         self.foreign.iter().map(|build| build.number).collect()
+    }
+
+    /// Whether this machine can run none of the builds.
+    pub(super) fn lacks_all(&self, needs: &NetworkNeeds<'_>) -> bool {
+        !self.foreign.is_empty() && self.foreign.len() == needs.tree.trees().count()
     }
 
     /// Whether some tests can run only on other machines.

@@ -61,9 +61,7 @@ async fn ask_network(mut network: Network, needs: &NetworkNeeds<'_>) -> MachineS
     let jobs = match network.foreign.as_slice() {
         _ if needs.slots == 0 => Err("--local-jobs=0".to_owned()),
         [] => Ok(jobs),
-        [first, ..] if network.foreign.len() == needs.tree.trees().count() => {
-            Err(first.to_string())
-        }
+        [first, ..] if network.lacks_all(needs) => Err(first.to_string()),
         [first, ..] => Ok(format!("{jobs}, but not for all builds: {first}")),
     };
     let mut rows = vec![ExecutorRow::new("this machine", "", jobs)];
