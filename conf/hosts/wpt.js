@@ -201,8 +201,21 @@
       if (setTimer) setTimer(report, 0);
       else report();
     });
-    var onError = function (error) { listeners.error({ message: describe(error), error: error }); };
-    listenForErrors(onError, function (reason) { listeners.unhandledrejection({ reason: reason }); });
+    // The harness tells of an error only when it completes, which a file that hangs never does.
+    var hasToTell = true;
+    add_start_callback(function (properties) { hasToTell = hasToTell && !properties.allow_uncaught_exception; });
+    var tell = function (error) {
+      if (hasToTell) write(mark + "\terror\t" + quoted(error, 1000));
+      hasToTell = false;
+    };
+    var onError = function (error) {
+      tell(error);
+      listeners.error({ message: describe(error), error: error });
+    };
+    listenForErrors(onError, function (reason) {
+      tell(reason);
+      listeners.unhandledrejection({ reason: reason });
+    });
     stay();
     evaluate(plan.scripts, onError);
   }

@@ -112,7 +112,7 @@ impl Subtest {
 /// All results of one run of a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Subtests {
-    /// The subtests in the order of their ends, and last the harness, unless the process has crashed or timed out.
+    /// The subtests in the order of their ends, and last the [harness](Self::harness).
     pub results: Vec<Subtest>,
     /// The [labels](SubtestRule::label) of the rules that must match, and do not.
     pub missing: Vec<String>,
@@ -126,7 +126,7 @@ impl Subtests {
         self.results.iter().filter(|result| result.name.is_some())
     }
 
-    /// Returns the result of the harness, unless the process has crashed or timed out.
+    /// Returns the result of the harness, unless the process has crashed or timed out without an uncaught error.
     pub fn harness(&self) -> Option<&Subtest> {
         self.results.last().filter(|result| result.name.is_none())
     }

@@ -171,6 +171,40 @@ fn a_known_error_excuses_no_earlier_one_and_erases_no_line() {
         1,
         &[r#""b" is listed, but missing"#],
     );
+
+    // Once an update has seen that the file reaches a subtest again, that one may not vanish.
+    tree.subcommand(&update);
+    tree.file("wpt/url/a.any.js", test(2));
+    tree.subcommand(&update);
+    tree.file("wpt/url/a.any.js", test(1));
+    says(&tree.subcommand(&KNOWN), 1, &["is listed, but missing"]);
+}
+
+#[test]
+fn a_known_crash_excuses_no_error_before_it_unless_the_file_allows_errors() {
+    let test = "test(() => {}, 'a'); promise_test(() => quit(86), 'z'); throw 'new';";
+    let tree = project(&[("url/a.any.js", test)]);
+    let crashes = "code=$?; [ $code = 86 ] && kill -SEGV $$; exit $code";
+    let script = format!("#!/bin/sh\n{} shell \"$@\"\n{crashes}\n", runner_path());
+    tree.program("myjs", script);
+    tree.file("known.txt", "wpt/url/a.any CRASH");
+    let args = [&KNOWN[..], &["--shell", "./myjs", "--stacks", "0"]].concat();
+    says(&tree.subcommand(&args), 1, &["harness is ERROR: new"]);
+    let allowing = format!("setup({{ allow_uncaught_exception: true }}); {test}");
+    tree.file("wpt/url/a.any.js", allowing);
+    says(&tree.subcommand(&args), 0, &["1 known failure"]);
+}
+
+#[test]
+fn a_line_for_all_variants_outlives_what_is_written_about_one() {
+    let test = "// META: variant=\n// META: variant=?b\ntest(() => assert_equals(location.search, ''), 'bad');";
+    let tree = project(&[("url/a.any.js", test)]);
+    let line = r#"wpt/url/a.any.js :: "bad" FAIL  # bug 1"#;
+    tree.file("known.txt", line);
+    tree.subcommand(&[&KNOWN[..], &["--write-expectations", "known.txt"]].concat());
+    says(&tree.subcommand(&KNOWN), 0, &["1 known failure"]);
+    tree.subcommand(&["--write-expectations", "known.txt", "wpt/url/a.any?b"]);
+    assert!(text(&tree, "known.txt").contains(line));
 }
 
 #[test]

@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use flotilla_messages::name::{quote, unquote};
 use flotilla_messages::nearest::{hint, nearest};
+use flotilla_messages::subtests::WPT;
 use flotilla_messages::untrusted::is_harmful;
 
 use super::entries::{Entry, EntryFile, Half, Layer, Naming, Subject, TEST262_DIRS};
@@ -322,6 +323,15 @@ fn reported(word: &str) -> Option<&str> {
     (is_line && file.ends_with(".js")).then_some(file)
 }
 
+/// Whether an entry names a file of WPT, and so all variants of that file.
+fn is_wpt_file(entry: &Entry) -> bool {
+    let is_of_wpt = entry
+        .text
+        .split_once('/')
+        .is_some_and(|(suite, _)| suite == WPT);
+    is_of_wpt && !entry.quoted && entry.extension().is_some()
+}
+
 /// The lines of a plain list, with what a run has found out about the tests that they name. Tests are given by their full
 /// names, with `.mjs` for Node's modules.
 pub struct ListLines {
@@ -376,7 +386,8 @@ impl ListLines {
     /// of its tests may be about others. Otherwise such tests no longer exist.
     pub fn remaining(&self, is_narrowed: bool) -> BTreeSet<usize> {
         let stays = |(index, entry): &(usize, &Entry)| {
-            let is_settled = self.tried.contains(index) && !entry.is_pattern();
+            let is_settled =
+                self.tried.contains(index) && !entry.is_pattern() && !is_wpt_file(entry);
             !is_settled && (is_narrowed || self.untried.contains(index))
         };
         self.file

@@ -433,7 +433,7 @@ impl Expectations {
         let changed = self
             .subtests
             .iter()
-            .filter(|(_, subtests)| subtests.has_surprises());
+            .filter(|(_, subtests)| subtests.may_change_lines());
         let found = (self.find)(&changed.clone().map(|(name, _)| name.clone()).collect());
         // New lines follow the last one about their file, so that they override all earlier ones and stay together.
         let mut after: BTreeMap<usize, Vec<String>> = BTreeMap::new();

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_messages::subtests::MISSING_WORD;
-use flotilla_messages::{Judge, SubtestRule, SubtestStatus, Subtests, TestReport};
+use flotilla_messages::{
+    Judge, Outcome, SubtestRule, SubtestStatus, Subtests, TestCase, TestReport,
+};
 use flotilla_suites::expectations::plain::name_in;
 use flotilla_suites::expectations::subtests::{self, SEPARATOR};
 
@@ -37,6 +39,8 @@ pub struct EndedSubtests {
     /// The subtests by their labels. The order of these is that of the lines.
     by_label: BTreeMap<String, EndedSubtest>,
     attempts: usize,
+    /// Whether the file may get further than when its lines were given [`MISSING_WORD`].
+    may_get_further: bool,
 }
 
 impl EndedSubtests {
@@ -46,6 +50,7 @@ impl EndedSubtests {
             return;
         };
         self.attempts += 1;
+        self.may_get_further |= may_get_further(attempt, subtests);
         for result in &subtests.results {
             let ended = self.by_label.entry(result.label()).or_default();
             ended.statuses.insert(result.status);
@@ -95,6 +100,11 @@ impl EndedSubtests {
         self.by_label.values().any(|ended| ended.is_surprise)
     }
 
+    /// Whether an update may change any line.
+    pub fn may_change_lines(&self) -> bool {
+        self.may_get_further || self.has_surprises()
+    }
+
     /// Whether any subtest did not pass.
     pub fn has_failures(&self) -> bool {
         self.by_label.values().any(EndedSubtest::has_failed)
@@ -107,11 +117,7 @@ impl EndedSubtests {
         if statuses.is_empty() {
             statuses = before.to_vec();
         }
-        let mut words = Vec::from_iter(statuses.into_iter().map(SubtestStatus::as_str));
-        if ended.attempts < self.attempts {
-            words.push(MISSING_WORD);
-        }
-        format!("{test} {SEPARATOR} {label} {}", words.join(" "))
+        written_line(test, label, &statuses, ended.attempts < self.attempts)
     }
 
     /// Returns the lines of a new list, where the file is called `test`.
@@ -143,18 +149,48 @@ impl EndedSubtests {
                 continue;
             };
             let label = rule.label();
-            if let Some(ended) = self.by_label.get(&label)
-                && ended.is_surprise
-                && name.trim_end_matches(".js") == test
-            {
+            // A line that names the file is also about its other variants, so it is overridden instead.
+            if name != test {
+                continue;
+            }
+            let Some(ended) = self.by_label.get(&label) else {
+                continue;
+            };
+            if ended.is_surprise {
                 let changed = self.line(name, &label, &rule.statuses) + comment;
                 *line = ended.needs_line().then(|| changed.into_bytes());
                 unlisted.remove(&label);
+            } else if self.may_get_further && !rule.must_match && ended.attempts == self.attempts {
+                // The subtest is reached again, so it must not vanish unnoticed from now on.
+                let changed = written_line(name, &label, &rule.statuses, false) + comment;
+                *line = Some(changed.into_bytes());
             }
         }
         let added = unlisted.iter().map(|label| self.line(test, label, &[]));
         added.collect()
     }
+}
+
+/// Whether a file has ended otherwise than its list says, or with an error that may have moved.
+///
+/// A known timeout or crash does not count: how far the file gets before it depends on the machine.
+fn may_get_further(attempt: &TestReport, subtests: &Subtests) -> bool {
+    let is_allowed = |case: &TestCase| case.expectation.allows(subtests.process);
+    if !attempt.case.as_ref().is_some_and(is_allowed) {
+        return true;
+    }
+    let Some(harness) = subtests.harness() else {
+        return false;
+    };
+    subtests.process == Outcome::Pass && (!harness.as_expected || !subtests.is_complete())
+}
+
+fn written_line(test: &str, label: &str, statuses: &[SubtestStatus], may_lack: bool) -> String {
+    let mut words = Vec::from_iter(statuses.iter().copied().map(SubtestStatus::as_str));
+    if may_lack {
+        words.push(MISSING_WORD);
+    }
+    format!("{test} {SEPARATOR} {label} {}", words.join(" "))
 }
 
 /// Returns the test, the rule and the comment of a line about subtests.

@@ -29,7 +29,10 @@ pub(super) fn judge(
         let why = "the file has more subtests than can be kept";
         return (because(Outcome::Fail, why), None);
     }
-    let harness = (process == Outcome::Pass).then(|| harness(&records, output.exit));
+    let harness = match process {
+        Outcome::Pass => Some(harness(&records, output.exit)),
+        _ => records.error.take().map(failed_harness),
+    };
     let skipped = records.skipped.take();
     let mut subtests = Subtests {
         results: records.subtests,
@@ -85,6 +88,16 @@ fn harness(records: &Records, exit: Exit) -> Subtest {
         } else {
             status
         },
+        message,
+        as_expected: true,
+    }
+}
+
+/// Returns the result of a harness that has seen an error before its process crashed or timed out.
+fn failed_harness(message: String) -> Subtest {
+    Subtest {
+        name: None,
+        status: SubtestStatus::Error,
         message,
         as_expected: true,
     }
@@ -174,7 +187,7 @@ fn explanation(subtests: &Subtests) -> Option<String> {
 
 /// Adds to the judgement of a crash or a timeout how far the file has got.
 fn with_progress(mut judgement: Judgement, subtests: &Subtests) -> Judgement {
-    if let (Some(why), Some(last)) = (&mut judgement.why, subtests.results.last()) {
+    if let (Some(why), Some(last)) = (&mut judgement.why, subtests.named().last()) {
         let label = untrusted_text(last.label(), SHORT);
         why.push_str(&format!(" after the subtest {label}"));
     }
@@ -187,7 +200,7 @@ mod tests {
 
     use super::*;
 
-    /// Judges records such as `a:FAIL`, where `:PASS` is the harness. Each rule has the form `a*b:FAIL,PASS`.
+    /// Judges records such as `a:FAIL`, where `:PASS` is the harness, and `!:text` an error. Each rule has the form `a*b:FAIL,PASS`.
     fn judged(records: &str, rules: &[&str], expected: Outcome, timed_out: bool) -> String {
         let mut stdout = "Flotilla:Subtests:@\n".to_owned();
         for (name, status) in records
@@ -196,6 +209,7 @@ mod tests {
         {
             stdout.push_str(&match name {
                 "" => format!("@\tharness\t{status}\t\"\"\n"),
+                "!" => format!("@\terror\t\"{status}\"\n"),
                 name => format!("@\tsubtest\t{status}\t\"{name}\"\t\"\"\n"),
             });
         }
@@ -257,5 +271,7 @@ mod tests {
         assert_eq!(timed_out("a:FAIL", Outcome::Pass), late);
         assert_eq!(timed_out("a:PASS", Outcome::Timeout), late);
         assert_eq!(timed_out("a:FAIL", Outcome::Timeout), "FAIL \"a\" is FAIL");
+        let with_error = timed_out("a:PASS !:new", Outcome::Timeout);
+        assert_eq!(with_error, "FAIL harness is ERROR: new");
     }
 }

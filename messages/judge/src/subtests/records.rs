@@ -27,6 +27,8 @@ pub struct Records {
     pub subtests: Vec<Subtest>,
     /// The status and the message of the harness, if it has completed.
     pub harness: Option<(SubtestStatus, String)>,
+    /// The first uncaught error that the file does not allow.
+    pub error: Option<String>,
     /// Why the driver has given up on the test, if it has.
     pub skipped: Option<String>,
     /// Whether there were more subtests than can be kept.
@@ -83,6 +85,7 @@ impl Records {
             ["", "harness", status, message] => {
                 self.harness = Some((SubtestStatus::named(status)?, text(message)?));
             }
+            ["", "error", message] => self.error = Some(text(message)?),
             ["", "skip", reason] => self.skipped = Some(text(reason)?),
             _ => return None,
         }
