@@ -45,6 +45,36 @@ fn an_unknown_shell_gets_the_verdicts_of_a_known_one_or_skips_with_a_reason() {
 }
 
 #[test]
+fn a_value_that_only_reads_like_the_expected_error_fails_on_a_probed_shell() {
+    let tree = with_shell(checkout(), "exec $JS \"$1\"");
+    let codes = [
+        ("real", "null.x;", "1 passed"),
+        ("text", "throw 'TypeError: x';", "only reads like one"),
+        (
+            "renamed",
+            "var error = new RangeError('x'); error.name = 'TypeError'; throw error;",
+            "only reads like one",
+        ),
+    ];
+    for (name, code, words) in codes {
+        let matter = "flags: [noStrict]\nnegative: {phase: runtime, type: TypeError}";
+        let file = format!("test/language/{name}.js");
+        tree.file(&file, format!("/*---\n{matter}\n---*/\n{code}"));
+        let ran = tree.subcommand(&["--shell", "./myjs", &file]);
+        says(&ran, i32::from(name != "real"), &[words]);
+    }
+}
+
+#[test]
+fn without_capture_the_trials_of_a_shell_stay_unseen() {
+    let tree = with_shell(checkout(), "exec $JS \"$1\"");
+    tree.file("test/language/loud.js", "/*---\n---*/\nprint('own words');");
+    let ran = tree.subcommand(&["--shell", "./myjs", "--no-capture", "language/loud"]);
+    says(&ran, 0, &["own words"]);
+    assert!(!ran.all().contains("must fail"), "{}", ran.all());
+}
+
+#[test]
 fn nothing_passes_on_a_shell_that_cannot_tell_a_failure() {
     for (script, reason) in [
         ("exec sleep 100", "did not end"),

@@ -53,6 +53,11 @@ impl Worker {
         self
     }
 
+    /// Sets whether the [viewer](StopSwitch::viewed_by) shows what the next processes print.
+    pub fn set_viewed(&mut self, is_viewed: bool) {
+        self.is_viewed = is_viewed;
+    }
+
     /// Runs one command to its end, and drops what it prints beyond the cap.
     ///
     /// # Errors

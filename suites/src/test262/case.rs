@@ -14,7 +14,7 @@ use super::host::{Goal, Host};
 use super::marks::Marks;
 use super::suite::Test262Suite;
 use super::template::{Piece, has_piece};
-use super::warm::OF_PROCESS;
+use super::warm::{CREATE_REALM, OF_PROCESS};
 use crate::kind::{CaseContext, PreparedTest, SkippedByHost, Strictness, TestError};
 use crate::kit::cause::Cause;
 use crate::syntax::frontmatter::{FrontmatterError, IncludeError};
@@ -49,6 +49,8 @@ pub struct TestSource {
     pub imports: bool,
     /// True if it needs what belongs to a whole process.
     pub needs_process: bool,
+    /// True if the test may create a realm.
+    pub creates_realms: bool,
 }
 
 /// Why the test in a file cannot run.
@@ -83,6 +85,7 @@ impl TestSource {
             checkout: PathBuf::new(),
             imports: OF_IMPORTS.into_iter().any(mentions),
             needs_process,
+            creates_realms: mentions(CREATE_REALM),
         }
     }
 
@@ -151,7 +154,8 @@ impl TestSource {
 
     /// Returns the marks that seal the name of the expected error, if the host would show that.
     fn seal(&self, host: &Host) -> Option<Marks> {
-        if !host.prints_name || self.matter.has_flag("raw") {
+        // A raw test has no harness, and another realm has errors of its own.
+        if !host.prints_name || self.matter.has_flag("raw") || self.creates_realms {
             return None;
         }
         Marks::sealed(self.matter.negative.as_ref()?)
@@ -450,6 +454,7 @@ mod tests {
             checkout: PathBuf::new(),
             file: "test/a.js".into(),
             imports: false,
+            creates_realms: false,
             needs_process: false,
         }
     }

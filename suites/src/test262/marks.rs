@@ -5,11 +5,14 @@ use flotilla_messages::{Negative, Phase};
 
 /// The error that the harness defines.
 const OWN_ERROR: &str = "Test262Error";
-/// The errors that every engine has, and whose names can therefore be sealed.
-const SEALABLE: [&str; 7] = [
+/// The errors that exist before a test begins, and whose names can therefore be sealed.
+const SEALABLE: [&str; 10] = [
+    "AggregateError",
+    "Error",
     "EvalError",
     "RangeError",
     "ReferenceError",
+    "SuppressedError",
     "SyntaxError",
     "TypeError",
     "URIError",

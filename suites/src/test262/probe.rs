@@ -38,11 +38,12 @@ const COMPILED: &str = "test/compiled.js";
 /// The prelude of all drafts.
 const PRELUDE: &str = include_str!("../../../conf/hosts/probed.js");
 /// Patterns for uncaught errors, the strictest first: the name begins a line, follows the word "uncaught", or stands
-/// anywhere before a colon. Some shells do not name a SyntaxError.
+/// anywhere before a colon. Some shells do not name a SyntaxError. A name may have the
+/// [seal](flotilla_messages::judge::SEAL).
 const ERROR_PATTERNS: [&str; 3] = [
-    r"^(?P<type>(?:[A-Z]\w*)?Error)\b",
-    r"(?i:uncaught).*?\b(?P<type>(?:[A-Z]\w*)?Error)\b|(?P<SyntaxError>(?i:syntax error|parse error))",
-    r"(?P<type>(?:[A-Z]\w*)?Error)(?:[:\x1b]| \{|$)|(?P<SyntaxError>(?i:syntax error|parse error)|:\d+: error: )",
+    r"^(?P<type>(?:[A-Z]\w*)?Error(?:\$Sealed)?)\b",
+    r"(?i:uncaught).*?\b(?P<type>(?:[A-Z]\w*)?Error(?:\$Sealed)?)\b|(?P<SyntaxError>(?i:syntax error|parse error))",
+    r"(?P<type>(?:[A-Z]\w*)?Error(?:\$Sealed)?)(?:[:\x1b]| \{|$)|(?P<SyntaxError>(?i:syntax error|parse error)|:\d+: error: )",
 ];
 /// The pattern for a shell that fails after an unhandled rejection.
 const REJECTION_PATTERN: &str = r"(?P<rejection>(?i:unhandled.*reject|uncaught \(in promise\)))";

@@ -411,8 +411,11 @@ impl<'a> Attempt<'a> {
             cap: SETUP_OUTPUT,
             ..limits
         };
-        let ran = self.run_process(trial, None, launch, limits)?;
-        Ok(ran.map(|(output, _)| output))
+        // With --no-capture, the error of a trial would seem to be the test's.
+        self.worker.set_viewed(false);
+        let ran = self.run_process(trial, None, launch, limits);
+        self.worker.set_viewed(true);
+        Ok(ran?.map(|(output, _)| output))
     }
 
     /// Runs a command until it is judged: in a fork of the built-in shell if that is possible, or
