@@ -415,7 +415,12 @@ impl Project {
                 "no engine was found, so the built-in QuickJS would be tested".into(),
             )),
             [_, other, ..] => steps.push((
-                edit,
+                // The host that was written is that of the first shell.
+                if self.has_host {
+                    edit + ", and remove `host`"
+                } else {
+                    edit
+                },
                 format!(
                     "only if the engine is another one, such as {}",
                     other.display()

@@ -454,7 +454,7 @@ impl ListError {
 pub enum HostError {
     /// The host of this name cannot run tests warm.
     #[error(
-        "cannot use --warm: the host {0} has no section [warm]; bun, d8, deno, node, quickjs-warm, rhino and sm have one, and the built-in shell needs none"
+        "cannot use --warm: the host {0} has no section [warm]; bun, d8, deno, node, quickjs-warm, rhino and sm have one, and the built-in shell needs none; --host chooses another"
     )]
     Cold(String),
     /// No host can be made for the shell.

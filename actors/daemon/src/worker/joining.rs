@@ -38,6 +38,7 @@ impl Joining {
         let greeting = format!("{} {}", self.id, host_name());
         let mut has_met = false;
         let mut is_told = false;
+        let mut was_refused = false;
         let mut since = Instant::now();
         let reason = loop {
             let (address, mut stream) = match self.keys.connect(&self.addresses).await {
@@ -48,6 +49,20 @@ impl Joining {
                     if !self.outwaits_other_runs || since.elapsed() >= self.wait =>
                 {
                     return Err(error.into());
+                }
+                Err(error @ JoinError::OtherRun(_)) => {
+                    if !std::mem::replace(&mut was_refused, true) {
+                        let seconds = self.wait.as_secs();
+                        (self.tell)(&format!(
+                            "{error}; waiting {seconds} s for this worker's run"
+                        ));
+                    }
+                    sleep(PAUSE).await;
+                    continue;
+                }
+                Err(_) if was_refused && !has_met && since.elapsed() >= self.wait => {
+                    break "found only a run with another secret or --join-id, which is over"
+                        .to_owned();
                 }
                 Err(error) if since.elapsed() >= self.wait => {
                     let seconds = self.wait.as_secs();
