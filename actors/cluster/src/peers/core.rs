@@ -339,8 +339,8 @@ pub struct PeersCore {
 }
 
 impl PeersCore {
-    /// Creates the core. `alone` is true if some or all tests cannot run on this machine; the run then ends `wait` after its last peer
-    /// has left.
+    /// Creates the core. `alone` is true if some or all tests cannot run on this machine; the run then ends `wait` after
+    /// its last peer has left.
     pub fn new(alone: bool, wait: Duration) -> Self {
         Self {
             peers: Vec::new(),

@@ -133,10 +133,9 @@ pub fn survey(engines: &[PathBuf], environment: &[PathBuf]) -> Result<Survey, Su
     Ok(found)
 }
 
-/// Returns the architecture of an ELF program, if it is another one than this machine runs.
-pub fn foreign_arch(program: &Path) -> Option<&'static str> {
-    let arch = read_elf(program).ok()??.kind.arch()?;
-    (!runs_here(arch)).then_some(arch)
+/// Returns the architecture of a program, as Rust names it; `None` if it is no ELF file of a known one.
+pub fn arch_of(program: &Path) -> Option<&'static str> {
+    read_elf(program).ok()??.kind.arch()
 }
 
 /// Whether this machine may run programs for an architecture.

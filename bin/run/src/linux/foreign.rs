@@ -1,10 +1,11 @@
 //! Builds for another processor than this machine's. Their tests are left to peers.
 
+use std::env::consts::ARCH;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use flotilla_store::engine::foreign_arch;
+use flotilla_store::engine::{arch_of, runs_here};
 use flotilla_suites::Products;
 
 use crate::request::Request;
@@ -36,11 +37,16 @@ pub(super) fn foreign_builds(products: &Products, request: &Request) -> Vec<Fore
         let Some(program) = program_file(program, request) else {
             continue;
         };
-        let Some(arch) = foreign_arch(&program) else {
+        let Some(arch) = arch_of(&program).filter(|arch| *arch != ARCH) else {
             continue;
         };
         // A program that must be confined is not tried.
-        if request.subject.sandbox || !is_emulated(&program) {
+        let can_run = if request.subject.sandbox {
+            runs_here(arch)
+        } else {
+            starts(&program)
+        };
+        if !can_run {
             found.push(ForeignBuild {
                 number,
                 program,
@@ -57,10 +63,10 @@ pub(super) fn foreign_builds(products: &Products, request: &Request) -> Vec<Fore
     found
 }
 
-/// Whether the kernel starts a program for another processor, through an emulator of binfmt_misc.
+/// Whether the kernel starts a program of another architecture: in a 32-bit mode, or through an emulator of binfmt_misc.
 ///
-/// Only an attempt tells, since a container has the emulators of its host, but not their list.
-fn is_emulated(program: &Path) -> bool {
+/// Only an attempt tells. Some processors lack that mode, and a container has the emulators of its host, but not their list.
+fn starts(program: &Path) -> bool {
     let mut command = Command::new(program);
     command
         .stdin(Stdio::null())

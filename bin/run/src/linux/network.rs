@@ -26,7 +26,7 @@ use flotilla_os::{ReadRoot, unix_seconds};
 use flotilla_report::ReportFiles;
 use flotilla_scheduler::peers::PeerSource;
 use flotilla_scheduler::{ASSUMED_SLOTS, INFRA_RETRIES};
-use flotilla_store::engine::{SurveyError, foreign_arch, runs_on, survey};
+use flotilla_store::engine::{SurveyError, arch_of, runs_here, runs_on, survey};
 use flotilla_store::inputs::{Placed, Selection};
 use flotilla_suites::{Bound, Inputs, Outside, Products, RESERVED};
 use tokio::task::JoinHandle;
@@ -179,8 +179,13 @@ impl Network {
     /// The settings cannot be followed.
     pub fn new(needs: &NetworkNeeds<'_>) -> Result<Self, ExecutorsError> {
         let executors = Executors::new(needs.request, needs.program)?;
+        // Without slots, no program of the tree may start here, not even to see whether it can.
+        let foreign = match needs.slots {
+            0 => Vec::new(),
+            _ => foreign_builds(needs.tree, needs.request),
+        };
         Ok(Self {
-            foreign: foreign_builds(needs.tree, needs.request),
+            foreign,
             executors,
             ..Self::default()
         })
@@ -222,10 +227,11 @@ impl Network {
         {
             return Err(NoExecutors::NoSlots(why));
         }
-        if self.lacks_all(needs)
+        if let Some(build) = self.foreign.first()
+            && self.lacks_all(needs)
             && let Some(why) = self.why_not.take()
         {
-            return Err(NoExecutors::Foreign(self.foreign[0].clone(), why));
+            return Err(NoExecutors::Foreign(build.clone(), why));
         }
         match &self.why_not {
             Some(why) if !self.foreign.is_empty() => {
@@ -247,7 +253,7 @@ impl Network {
 
     /// Whether this machine can run none of the builds.
     pub(super) fn lacks_all(&self, needs: &NetworkNeeds<'_>) -> bool {
-        !self.foreign.is_empty() && self.foreign.len() == needs.tree.trees().count()
+        self.foreign.len() == needs.tree.trees().count()
     }
 
     /// Whether some tests can run only on other machines.
@@ -678,10 +684,8 @@ fn platforms(needs: &NetworkNeeds<'_>) -> Result<Vec<(Platform, Selection)>, Pee
     // A build without an architecture has only the built-in shell, which runs everywhere.
     let mut archs = Vec::new();
     for inputs in &builds {
-        let foreign = inputs
-            .programs
-            .iter()
-            .find_map(|program| foreign_arch(program));
+        let mut of_programs = inputs.programs.iter().filter_map(|path| arch_of(path));
+        let foreign = of_programs.find(|arch| !runs_here(arch));
         archs.push(inputs.native.then_some(foreign.unwrap_or(ARCH)));
     }
     let mut machines: Vec<&str> = archs.iter().flatten().copied().collect();
