@@ -130,6 +130,28 @@ fn an_update_never_overwrites_the_source_of_a_test() {
 }
 
 #[test]
+fn an_update_knows_a_file_behind_any_link() {
+    let tree = project("judge.expected = '{dir}/{name}.out'");
+    for name in ["a", "b", "c", "d"] {
+        tree.file(&format!("tests/{name}.sh"), format!("echo {name}"));
+    }
+    tree.file("tests/c.out", "old");
+    for (link, target) in [("a.out", "a.sh"), ("b.out", "c.sh"), ("d.out", "c.out")] {
+        std::os::unix::fs::symlink(target, tree.path("tests").join(link)).unwrap();
+    }
+    let reasons = [
+        "is also its source",
+        "a file with another extension",
+        "printed something else",
+        "No expected files changed",
+    ];
+    says(&tree.run(&["--update"]), 1, &reasons);
+    for (file, content) in [("a.sh", "echo a"), ("c.sh", "echo c"), ("c.out", "old")] {
+        assert_eq!(text(&tree, &format!("tests/{file}")), content);
+    }
+}
+
+#[test]
 fn some_tests_have_another_command_and_further_replacements() {
     let tree = project(
         "judge.expected = '{dir}/out'

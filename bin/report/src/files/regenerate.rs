@@ -32,6 +32,8 @@ pub struct Regenerate {
     delivery: Arc<Delivery>,
     /// What the tests' runs say about each file.
     files: BTreeMap<PathBuf, Wanted>,
+    /// The path by which each file is known here, by its real path. Tests may share a file through links.
+    names: BTreeMap<PathBuf, PathBuf>,
     /// One line per file that will not be written, with the reason.
     left: Vec<String>,
     /// The files that could not be read, and cannot be written either.
@@ -83,6 +85,7 @@ impl Regenerate {
             test_root,
             delivery,
             files: BTreeMap::new(),
+            names: BTreeMap::new(),
             left: Vec::new(),
             refused: BTreeMap::new(),
             mended: BTreeMap::new(),
@@ -108,6 +111,11 @@ impl Regenerate {
             return;
         };
         let path = PathBuf::from(file.resolve(&self.context.root));
+        let path = self
+            .names
+            .entry(behind_links(&path))
+            .or_insert(path)
+            .clone();
         let mut is_mended = !report.as_expected;
         let left_before = self.left.len();
         for attempt in report.attempts() {
@@ -251,10 +259,8 @@ fn update(case: &TestCase, output: &Output, outcome: Outcome, old: &[u8], root: 
         },
         _ => return Update::None,
     };
-    let is_expected = |arg: &Arg| case.expected_file.as_ref() == Some(arg);
-    let is_run = matches!(&case.program, Program::Shell(program) if is_expected(program));
-    if is_run || case.args.iter().chain(case.input()).any(is_expected) {
-        return Update::Left("its expected file is also its source or its input".into());
+    if let Some(reason) = why_no_output_file(case, root) {
+        return Update::Left(reason.into());
     }
     if output.timed_out {
         return Update::Left("it timed out".into());
@@ -286,6 +292,25 @@ fn update(case: &TestCase, output: &Output, outcome: Outcome, old: &[u8], root: 
         _ => return Update::None,
     };
     checked(case, output, old, new)
+}
+
+/// Returns why the expected file of a test may hold something else than output, if it may.
+fn why_no_output_file(case: &TestCase, root: &Path) -> Option<&'static str> {
+    let path = PathBuf::from(case.expected_file.as_ref()?.resolve(root));
+    let real = behind_links(&path);
+    let is_expected = |arg: &Arg| behind_links(&root.join(arg.resolve(root))) == real;
+    let is_run = matches!(&case.program, Program::Shell(program) if is_expected(program));
+    if is_run || case.args.iter().chain(case.input()).any(is_expected) {
+        return Some("its expected file is also its source or its input");
+    }
+    // The target may be the source of a test that is not in this run.
+    (real.extension() != path.extension())
+        .then_some("its expected file is a link to a file with another extension")
+}
+
+/// Returns the real path of a file, or the path itself if there is no such file.
+fn behind_links(path: &Path) -> PathBuf {
+    path.real_path().unwrap_or_else(|_| path.to_owned())
 }
 
 /// Returns the new content, if the test passes with it and is expected to pass.
