@@ -91,7 +91,13 @@ fn shows_the_deadlock(debugger: &str) {
 
 fn shows_the_null_pointer(debugger: &str) {
     let tree = with_program(debugger, "-g");
-    let frames = ["(SIGSEGV)", "at guilty_store  program.c:12", "at main "];
+    // The width of the column depends on the names that the debugger has for the frames of the C library.
+    let frames = [
+        "(SIGSEGV)",
+        "at guilty_store ",
+        " program.c:12\n",
+        "at main ",
+    ];
     says(&run(&tree, &["mjsunit/crash"]), 1, &frames);
     let whole = format!("ran once more, in {debugger}, and crashed here:");
     says(

@@ -42,7 +42,7 @@ fn a_pass_is_taken_from_the_cache_although_the_run_writes_into_the_tree() {
     let junit = format!("--junitout={}", tree.path("junit.xml").display());
     let args = [&THERE[..], &["--remote-cache=on", &junit]].concat();
     says(&site.ran(&tree.root(), &args), 0, &["1 passed ("]);
-    says(&site.ran(&tree.root(), &args), 0, &["1 passed, 1 cached"]);
+    says(&site.ran(&tree.root(), &args), 0, &["1 passed (1 cached)"]);
 }
 
 #[test]

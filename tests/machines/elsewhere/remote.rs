@@ -65,7 +65,7 @@ fn only_a_pass_with_the_same_inputs_is_taken_from_the_cache() {
             &tree.root(),
             &[&THERE[..], &["-pverbose", &json, "--remote-cache", mode]].concat(),
         );
-        says(&ran, 1, &["1 passed, 1 failed"]);
+        says(&ran, 1, &["2 tests: 1 passed", ", 1 failed"]);
         let all = support::json(&reports.path("json"));
         assert_eq!(
             ran.stdout().contains("; cached"),
