@@ -5,6 +5,7 @@
   var scope = globalThis;
   var runtime = scope.process || {};
   var codeAt = Function.prototype.call.bind(String.prototype.charCodeAt);
+  var apply = Function.prototype.call.bind(Function.prototype.apply);
   var toText = String;
   var setTimer = scope.setTimeout;
   var write = host.write || (scope.console && console.log ? console.log.bind(console) : print);
@@ -203,7 +204,16 @@
     });
     // The harness tells of an error only when it completes, which a file that hangs never does.
     var hasToTell = true;
-    add_start_callback(function (properties) { hasToTell = hasToTell && !properties.allow_uncaught_exception; });
+    // The harness keeps to itself whether the file allows errors.
+    ["setup", "promise_setup"].forEach(function (name) {
+      var own = scope[name];
+      if (!own) return;
+      scope[name] = function (first, second) {
+        var properties = second || first;
+        if (properties && properties.allow_uncaught_exception) hasToTell = false;
+        return apply(own, this, arguments);
+      };
+    });
     var tell = function (error) {
       if (hasToTell) write(mark + "\terror\t" + quoted(error, 1000));
       hasToTell = false;

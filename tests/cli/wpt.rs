@@ -190,6 +190,14 @@ fn a_known_crash_excuses_no_error_before_it_unless_the_file_allows_errors() {
     tree.file("known.txt", "wpt/url/a.any CRASH");
     let args = [&KNOWN[..], &["--shell", "./myjs", "--stacks", "0"]].concat();
     says(&tree.subcommand(&args), 1, &["harness is ERROR: new"]);
+
+    // Once the error is gone, an update leaves nothing that would excuse the next one.
+    let update = [&args[..], &["--write-expectations", "known.txt"]].concat();
+    tree.subcommand(&update);
+    tree.file("wpt/url/a.any.js", test.replace("throw", "void"));
+    tree.subcommand(&update);
+    assert!(!text(&tree, "known.txt").contains("harness"));
+
     let allowing = format!("setup({{ allow_uncaught_exception: true }}); {test}");
     tree.file("wpt/url/a.any.js", allowing);
     says(&tree.subcommand(&args), 0, &["1 known failure"]);
@@ -203,7 +211,8 @@ fn a_line_for_all_variants_outlives_what_is_written_about_one() {
     tree.file("known.txt", line);
     tree.subcommand(&[&KNOWN[..], &["--write-expectations", "known.txt"]].concat());
     says(&tree.subcommand(&KNOWN), 0, &["1 known failure"]);
-    tree.subcommand(&["--write-expectations", "known.txt", "wpt/url/a.any?b"]);
+    let ran = tree.subcommand(&["--write-expectations", "known.txt", "wpt/url/a.any?b"]);
+    says(&ran, 1, &["may not pass"]);
     assert!(text(&tree, "known.txt").contains(line));
 }
 

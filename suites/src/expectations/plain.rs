@@ -400,6 +400,13 @@ impl ListLines {
             .collect()
     }
 
+    /// Whether a line [remains](Self::remaining) that is about tests which ran, and about others.
+    pub fn has_shared_line(&self, is_narrowed: bool) -> bool {
+        let remaining = self.remaining(is_narrowed);
+        let stays = |index: &usize| remaining.contains(&self.file.entries[*index].line);
+        self.tried.iter().any(stays)
+    }
+
     fn entries_of(&mut self, test: &str) -> Vec<usize> {
         let Some((suite, name)) = test.split_once('/') else {
             return Vec::new();

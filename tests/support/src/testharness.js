@@ -1,6 +1,6 @@
 // Stands in for WPT's testharness.js, with the callbacks and the listeners that the driver relies on.
 (function (scope) {
-  var properties = {}, onStart = [], onResult = [], onCompletion = [], harness = { status: 0, message: null };
+  var onResult = [], onCompletion = [], harness = { status: 0, message: null };
   var queue = Promise.resolve(), pending = 1, then = Function.prototype.call.bind(Promise.prototype.then);
   function report(name, error) {
     var result = { name: name ?? scope.META_TITLE, status: error ? 1 : 0, message: error ? error.message : null };
@@ -9,15 +9,13 @@
   function release() {
     if (--pending === 0) onCompletion[0]([], harness);
   }
-  scope.setup = (given) => { properties = given; };
-  scope.add_start_callback = (callback) => onStart.push(callback);
+  scope.setup = () => {};
   scope.add_result_callback = (callback) => onResult.push(callback);
   scope.add_completion_callback = (callback) => onCompletion.push(callback);
   scope.assert_equals = (found, wanted) => {
     if (found !== wanted) throw new Error(`expected ${wanted} but got ${found}`);
   };
   scope.test = (body, name) => {
-    if (onStart.length > 0) onStart.pop()(properties);
     try { body(); } catch (error) { return report(name, error); }
     report(name);
   };

@@ -54,6 +54,8 @@ pub struct Expectations {
     takes_over: bool,
     /// The number of tests that have got such lines.
     taken_over: Cell<usize>,
+    /// Whether a new list keeps an old line that is also about tests of this run.
+    keeps_shared_line: Cell<bool>,
 }
 
 /// What the file of a list has before the run.
@@ -123,6 +125,7 @@ impl Expectations {
             is_overridden: false,
             takes_over: false,
             taken_over: Cell::default(),
+            keeps_shared_line: Cell::default(),
         }
     }
 
@@ -218,6 +221,8 @@ impl Expectations {
         };
         let outlook = if self.is_overridden {
             "may not pass, as later files of --expectations override this one".into()
+        } else if self.keeps_shared_line.get() {
+            "may not pass, as lines about these tests and others were kept".into()
         } else {
             outlook(end, self.skipped_by_list.get() + self.unrun.len() as u64)
         };
@@ -259,6 +264,8 @@ impl Expectations {
         {
             lines.skipped(&test);
         }
+        self.keeps_shared_line
+            .set(lines.has_shared_line(is_narrowed));
         let remaining = lines.remaining(is_narrowed);
         let numbered = old.lines().zip(1..);
         numbered

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flotilla_messages::subtests::MISSING_WORD;
+use flotilla_messages::subtests::{HARNESS_WORD, MISSING_WORD};
 use flotilla_messages::{
     Judge, Outcome, SubtestRule, SubtestStatus, Subtests, TestCase, TestReport,
 };
@@ -50,7 +50,7 @@ impl EndedSubtests {
             return;
         };
         self.attempts += 1;
-        self.may_get_further |= may_get_further(attempt, subtests);
+        self.may_get_further |= !is_known_to_be_cut(attempt, subtests);
         for result in &subtests.results {
             let ended = self.by_label.entry(result.label()).or_default();
             ended.statuses.insert(result.status);
@@ -61,7 +61,8 @@ impl EndedSubtests {
             let ended = self.by_label.entry(label.clone()).or_default();
             ended.is_surprise = true;
             // One slow machine must not erase what people have noted about the subtests that it has not reached.
-            ended.keeps_line |= !subtests.is_complete();
+            // But a line for the harness would excuse the next error.
+            ended.keeps_line |= !subtests.is_complete() && label != HARNESS_WORD;
         }
         // The last subtest shows how far the file gets. Without it, a known error would excuse an earlier one.
         if let Some(last) = subtests.named().last()
@@ -171,18 +172,10 @@ impl EndedSubtests {
     }
 }
 
-/// Whether a file has ended otherwise than its list says, or with an error that may have moved.
-///
-/// A known timeout or crash does not count: how far the file gets before it depends on the machine.
-fn may_get_further(attempt: &TestReport, subtests: &Subtests) -> bool {
+/// Whether a file has crashed or timed out as its list says. How far it gets before that depends on the machine.
+fn is_known_to_be_cut(attempt: &TestReport, subtests: &Subtests) -> bool {
     let is_allowed = |case: &TestCase| case.expectation.allows(subtests.process);
-    if !attempt.case.as_ref().is_some_and(is_allowed) {
-        return true;
-    }
-    let Some(harness) = subtests.harness() else {
-        return false;
-    };
-    subtests.process == Outcome::Pass && (!harness.as_expected || !subtests.is_complete())
+    subtests.process != Outcome::Pass && attempt.case.as_ref().is_some_and(is_allowed)
 }
 
 fn written_line(test: &str, label: &str, statuses: &[SubtestStatus], may_lack: bool) -> String {

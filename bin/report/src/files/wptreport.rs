@@ -66,7 +66,7 @@ fn status_of(report: &TestReport) -> (&'static str, Option<&String>) {
             report.why.as_ref(),
         );
     };
-    let Some(harness) = subtests.harness() else {
+    let (Outcome::Pass, Some(harness)) = (subtests.process, subtests.harness()) else {
         return (subtests.process.as_str(), None);
     };
     let status = match harness.status {
