@@ -28,11 +28,11 @@ pub struct RunParts {
 /// Which tests of a run this machine takes. For the others, the run depends on peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LocalShare {
-    /// It can run every test.
+    /// This machine can run every test, so peers only save time.
     All,
-    /// It lacks some builds.
+    /// This machine lacks some builds, whose tests wait for peers.
     SomeBuilds,
-    /// It has no slots. This is its idle executor.
+    /// This machine has no slots. Its idle executor is reported as lost when no peer is left, which ends the run.
     Nothing(ExecutorId),
 }
 

@@ -380,10 +380,8 @@ mod tests {
     #[test]
     fn a_sealed_test_passes_only_with_the_seal() {
         let uncaught = Uncaught {
-            pattern: r"(?m)^(?P<type>[\w$]+)(?:: |$)".into(),
-            phases: None,
-            aborts: false,
             sealed: true,
+            ..with_pattern(r"(?m)^(?P<type>[\w$]+)(?:: |$)")
         };
         let negative = Negative {
             phase: Phase::Runtime,

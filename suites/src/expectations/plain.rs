@@ -400,9 +400,8 @@ impl ListLines {
             .collect()
     }
 
-    /// Whether a line [remains](Self::remaining) that is about tests which ran, and about others.
-    pub fn has_shared_line(&self, is_narrowed: bool) -> bool {
-        let remaining = self.remaining(is_narrowed);
+    /// Whether one of the [remaining](Self::remaining) lines is about tests which ran, and about others.
+    pub fn has_shared_line(&self, remaining: &BTreeSet<usize>) -> bool {
         let stays = |index: &usize| remaining.contains(&self.file.entries[*index].line);
         self.tried.iter().any(stays)
     }

@@ -149,7 +149,7 @@ impl Products {
     /// Returns the programs that the selected tests run, each once.
     pub fn programs(&self) -> Vec<&Program> {
         let mut programs = Vec::new();
-        for program in self.suites().flat_map(|suite| suite.kind.programs()) {
+        for (_, program) in self.programs_of_builds() {
             if !programs.contains(&program) {
                 programs.push(program);
             }

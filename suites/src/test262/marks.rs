@@ -26,8 +26,8 @@ pub enum Marks {
     None,
     /// The harness says that it has been evaluated. Otherwise its own error could pass a negative test.
     HarnessLoaded,
-    /// The same, after it has added [`SEAL`] to the name of this error. The shell then prints the seal only for an object of
-    /// that constructor: not for a string, nor for another error that has taken its name.
+    /// The harness adds [`SEAL`] to the name of this error, and then says that it has been evaluated. So the shell prints the
+    /// seal only for an object of that constructor: not for a string, nor for another error that has taken its name.
     Sealed(&'static str),
     /// The test says that it has reached its end, by a function that the harness has saved.
     End,

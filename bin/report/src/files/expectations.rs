@@ -264,9 +264,9 @@ impl Expectations {
         {
             lines.skipped(&test);
         }
-        self.keeps_shared_line
-            .set(lines.has_shared_line(is_narrowed));
         let remaining = lines.remaining(is_narrowed);
+        self.keeps_shared_line
+            .set(lines.has_shared_line(&remaining));
         let numbered = old.lines().zip(1..);
         numbered
             .filter(|(_, number)| remaining.contains(number))
