@@ -3,7 +3,7 @@
 use std::fs;
 
 use support::test262::{checkout, verdicts};
-use support::{Fixture, runner_path, says};
+use support::{Fixture, Ran, runner_path, says};
 
 /// Adds a shell `myjs`: a script that may use `$JS`, a real engine.
 fn with_shell(tree: Fixture, script: &str) -> Fixture {
@@ -44,25 +44,72 @@ fn an_unknown_shell_gets_the_verdicts_of_a_known_one_or_skips_with_a_reason() {
     assert!(compared > 20, "{}", ran.all());
 }
 
+/// Runs a test with this flag and this code, which expects an error of this type at run time.
+fn run_negative(tree: &Fixture, options: &[&str], flag: &str, kind: &str, code: &str) -> Ran {
+    let matter = format!("flags: [{flag}]\nnegative: {{phase: runtime, type: {kind}}}");
+    let file = "test/language/negative.js";
+    tree.file(file, format!("/*---\n{matter}\n---*/\n{code}"));
+    tree.subcommand(&[&["--shell", "./myjs", file], options].concat())
+}
+
 #[test]
-fn a_value_that_only_reads_like_the_expected_error_fails_on_a_probed_shell() {
+fn a_value_that_only_reads_like_the_expected_error_does_not_pass_on_a_probed_shell() {
     let tree = with_shell(checkout(), "exec $JS \"$1\"");
-    let codes = [
-        ("real", "null.x;", "1 passed"),
-        ("text", "throw 'TypeError: x';", "only reads like one"),
+    let run = |kind, code| run_negative(&tree, &[], "noStrict", kind, code);
+    says(&run("TypeError", "null.x;"), 0, &["1 passed"]);
+    let own = "throw new Test262Error('x');";
+    says(&run("Test262Error", own), 0, &["1 passed"]);
+    for (kind, code) in [
+        ("TypeError", "throw 'TypeError: x';"),
+        ("Test262Error", "throw 'Test262Error: x';"),
         (
-            "renamed",
+            "TypeError",
             "var error = new RangeError('x'); error.name = 'TypeError'; throw error;",
-            "only reads like one",
         ),
-    ];
-    for (name, code, words) in codes {
-        let matter = "flags: [noStrict]\nnegative: {phase: runtime, type: TypeError}";
-        let file = format!("test/language/{name}.js");
-        tree.file(&file, format!("/*---\n{matter}\n---*/\n{code}"));
-        let ran = tree.subcommand(&["--shell", "./myjs", &file]);
-        says(&ran, i32::from(name != "real"), &[words]);
+    ] {
+        says(&run(kind, code), 1, &["only reads like one"]);
     }
+    for (kind, code) in [
+        ("TypeError", "class E extends TypeError {} throw new E();"),
+        ("TypeError", "try { null.x; } catch (e) { throw '' + e; }"),
+        ("OwnError", "throw 'OwnError: x';"),
+    ] {
+        says(&run(kind, code), 2, &["prints only the name"]);
+    }
+}
+
+#[test]
+fn a_raw_test_is_sealed_by_a_file_before_it_or_is_skipped() {
+    let tree = with_shell(checkout(), "cat \"$@\" > \"$1.js\"; exec $JS \"$1.js\"");
+    let start = "can-block = false\nerror = '(?P<type>\\w*Error[\\w$]*): '\nerror-type = 'name'\n[script]\n";
+    let one = "args = ['%{compiled}']\nfile = '%{harness}%{test}'";
+    let two =
+        "args = ['%{compiled-harness}', '%{compiled}']\nharness = '%{harness}'\nfile = '%{test}'";
+    tree.file("one.toml", format!("{start}{one}"));
+    tree.file("two.toml", format!("{start}{two}"));
+    let run = |host, code| run_negative(&tree, &["--host", host], "raw", "TypeError", code);
+    says(&run("two.toml", "null.x;"), 0, &["1 passed"]);
+    let text = "throw 'TypeError: x';";
+    says(&run("two.toml", text), 1, &["only reads like one"]);
+    says(&run("one.toml", text), 2, &["prints only the name"]);
+}
+
+#[test]
+fn a_host_must_say_truly_where_the_type_of_an_error_comes_from() {
+    let tree = with_shell(checkout(), "exec $JS \"$1\"");
+    let host = "can-block = false\nerror = '(?P<type>\\w*Error): '\n\
+        [script]\nargs = ['%{compiled}']\nfile = '%{strict}%{harness}%{test}'";
+    tree.file("silent.toml", host);
+    tree.file("wrong.toml", format!("error-type = 'constructor'\n{host}"));
+    let text = "throw 'TypeError: x';";
+    let options = ["--host", "silent.toml"];
+    let ran = run_negative(&tree, &options, "noStrict", "TypeError", text);
+    says(&ran, 2, &["has no 'error-type'"]);
+
+    let check = |host| tree.subcommand(&["host", "check", "./myjs", "--host", host]);
+    says(&check("silent.toml"), 0, &["has no 'error-type'"]);
+    let lookalike = "no   the output tells a TypeError from a text that reads like one";
+    says(&check("wrong.toml"), 1, &[lookalike]);
 }
 
 #[test]

@@ -150,6 +150,7 @@ fn node_runs_scripts_and_modules_as_the_built_in_shell_does() {
 const ONE_PROGRAM: &str = r#"
 can-block = false
 error = '(?m)^Test262:Uncaught:(?P<phase>\w+):(?P<type>[^:\n]*)'
+error-type = "constructor"
 [script]
 args = ["shell", "--test262", "%{compiled}"]
 file = "%{strict}%{harness}%{test}"

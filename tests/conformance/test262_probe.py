@@ -21,9 +21,9 @@ SCRIPT = '[script]\nargs = ["%{compiled}"]\nfile = "%{strict}%{prelude}%{harness
 PRELUDE = 'var $262 = { gc: typeof gc === "function" ? gc : undefined };'
 # How each shell reports an uncaught error, read off its output.
 ERRORS = {
-    "duk": r"(?m)^(?P<type>\w+):",
-    "mujs": r"(?m)^(?P<type>\w+):",
-    "rhino": r"uncaught JavaScript (?:runtime exception|throw): (?P<type>\w+)|(?P<SyntaxError>Compilation produced \d+ syntax errors)",
+    "duk": r"(?m)^(?P<type>[\w$]+):",
+    "mujs": r"(?m)^(?P<type>[\w$]+):",
+    "rhino": r"uncaught JavaScript (?:runtime exception|throw): (?P<type>[\w$]+)|(?P<SyntaxError>Compilation produced \d+ syntax errors)",
 }
 
 
@@ -53,7 +53,7 @@ def main():
         with tempfile.TemporaryDirectory() as work:
             host = os.path.join(work, "host.toml")
             with open(host, "w") as file:
-                file.write(f"can-block = true\nerror = '{ERRORS[shell]}'\nprelude-text = '{PRELUDE}'\n{SCRIPT}")
+                file.write(f"can-block = true\nerror = '{ERRORS[shell]}'\nerror-type = 'name'\nprelude-text = '{PRELUDE}'\n{SCRIPT}")
             by_hand, _ = verdicts(args, tests, work, "--shell", shell, "--host", host)
             # Under its own name, a shell might get a shipped host.
             unknown = os.path.join(work, "unknown")

@@ -79,8 +79,8 @@ struct ReportedError {
     kind: String,
     phase: Option<Phase>,
     line: String,
-    /// Whether the report shows that an object was thrown, and not a text with the name of an error.
-    is_object: bool,
+    /// Whether the name had the [`SEAL`].
+    is_sealed: bool,
 }
 
 /// Checks that a host's patterns for errors are usable.
@@ -152,7 +152,7 @@ fn parse_report(host: HostPatterns<'_>, pattern: &Regex, found: &First<'_>) -> O
             kind: name.to_owned(),
             phase,
             line,
-            is_object: unsealed.is_some(),
+            is_sealed: unsealed.is_some(),
         }));
     }
     if captures.name("rejection").is_some() {
@@ -166,7 +166,7 @@ fn parse_report(host: HostPatterns<'_>, pattern: &Regex, found: &First<'_>) -> O
         kind: kind.to_owned(),
         phase,
         line,
-        is_object: true,
+        is_sealed: false,
     }))
 }
 
@@ -270,7 +270,7 @@ fn mismatch(found: &ReportedError, negative: &Negative, uncaught: &Uncaught) -> 
         Some(other) if other != *phase => Some(format!(
             "the {kind} came in phase {other}, expected phase {phase}"
         )),
-        _ if uncaught.sealed && !found.is_object => Some(format!(
+        _ if uncaught.sealed && !found.is_sealed => Some(format!(
             "expected a {kind}, but the uncaught value only reads like one: {}",
             shortened(&found.line)
         )),

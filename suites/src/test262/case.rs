@@ -12,9 +12,10 @@ use super::choice::imports;
 use super::frontmatter::Frontmatter;
 use super::host::{Goal, Host};
 use super::marks::Marks;
+use super::seal::{ErrorType, Seal, UnprovableError};
 use super::suite::Test262Suite;
 use super::template::{Piece, has_piece};
-use super::warm::{CREATE_REALM, OF_PROCESS};
+use super::warm::OF_PROCESS;
 use crate::kind::{CaseContext, PreparedTest, SkippedByHost, Strictness, TestError};
 use crate::kit::cause::Cause;
 use crate::syntax::frontmatter::{FrontmatterError, IncludeError};
@@ -49,8 +50,8 @@ pub struct TestSource {
     pub imports: bool,
     /// True if it needs what belongs to a whole process.
     pub needs_process: bool,
-    /// True if the test may create a realm.
-    pub creates_realms: bool,
+    /// True if the test expects an error at run time, and has code that gets past a [`Seal`].
+    pub bypasses_seal: bool,
 }
 
 /// Why the test in a file cannot run.
@@ -79,13 +80,14 @@ impl TestSource {
         let needs_process = OF_PROCESS.into_iter().any(mentions)
             || host.flags(&matter).next().is_some()
             || host.warm.as_ref().is_some_and(|warm| warm.keeps_cold(name));
+        let bypasses_seal = matter.runtime_error().is_some() && Seal::is_bypassed_by(text);
         Self {
             matter,
             file,
             checkout: PathBuf::new(),
             imports: OF_IMPORTS.into_iter().any(mentions),
             needs_process,
-            creates_realms: mentions(CREATE_REALM),
+            bypasses_seal,
         }
     }
 
@@ -139,26 +141,39 @@ impl TestSource {
 
     /// Returns how the test shows how far it has got, if `file` has the pieces of its compiled file.
     fn marks(&self, host: &Host, goal: &Goal, file: &[Piece]) -> Marks {
-        let in_own_file = goal.harness().unwrap_or_default();
-        let has_harness = has_piece(file, Piece::Harness) || has_piece(in_own_file, Piece::Harness);
         let is_marked = self.matter.needs_end_mark() && has_piece(file, Piece::Mark);
-        match (is_marked, has_harness) {
+        match (is_marked, goal.has_harness(file)) {
             (true, true) => Marks::End,
             (true, false) => Marks::BareEnd,
-            (false, true) if self.matter.negative.is_some() => {
-                self.seal(host).unwrap_or(Marks::HarnessLoaded)
-            }
+            (false, true) if self.matter.negative.is_some() => match self.seal(host) {
+                Ok(Some(seal)) => Marks::Sealed(seal),
+                _ => Marks::HarnessLoaded,
+            },
             (false, _) => Marks::None,
         }
     }
 
-    /// Returns the marks that seal the name of the expected error, if the host would show that.
-    fn seal(&self, host: &Host) -> Option<Marks> {
-        // A raw test has no harness, and another realm has errors of its own.
-        if !host.prints_name || self.matter.has_flag("raw") || self.creates_realms {
-            return None;
+    /// Returns the seal that the test needs on this host, if any.
+    ///
+    /// # Errors
+    /// The test must not run there, since it could pass with a wrong error.
+    pub fn seal(&self, host: &Host) -> Result<Option<Seal>, UnprovableError> {
+        let (Some(kind), Some(goal)) = (self.matter.runtime_error(), host.goal(&self.matter))
+        else {
+            return Ok(None);
+        };
+        match host.error_type {
+            None => Err(UnprovableError::UnknownErrorType),
+            Some(ErrorType::Constructor) => Ok(None),
+            // Nothing comes before a raw test on a shell that reads only one file.
+            Some(ErrorType::Name) if self.bypasses_seal || !goal.has_harness(&goal.file(false)) => {
+                Err(UnprovableError::Unsealable)
+            }
+            Some(ErrorType::Name) => match Seal::new(kind, self.matter.has_flag("raw")) {
+                Some(seal) => Ok(Some(seal)),
+                None => Err(UnprovableError::Unsealable),
+            },
         }
-        Marks::sealed(self.matter.negative.as_ref()?)
     }
 
     /// Returns one half on this host, or `None` if the host cannot run such tests.
@@ -220,7 +235,7 @@ impl TestSource {
     /// Returns the arguments of a warm engine and the recipe of one half there, or `None` if the test must run cold.
     pub fn warm_half(&self, host: &Host, strict: bool) -> Option<(Vec<Arg>, Recipe)> {
         // A worker reports errors in its own way, which need not show a seal.
-        if self.seal(host).is_some() {
+        if self.seal(host) != Ok(None) {
             return None;
         }
         let goal = host.warm.as_ref()?.goal(self, host.module.is_some())?;
@@ -272,7 +287,7 @@ impl Test262Prepared {
             .collect()
     }
 
-    /// Of `source`, only [these texts](Self::texts) matter.
+    /// Creates a test. Of `source`, only [these texts](Self::texts) matter, unless the test expects an error at run time.
     pub fn new(
         suite: &Arc<Test262Suite>,
         name: &str,
@@ -280,28 +295,32 @@ impl Test262Prepared {
         matter: Frontmatter,
         source: &[u8],
     ) -> Self {
-        let skipped = match suite.features.refuses(&matter) {
-            Some(option) => Some(SkippedByHost {
+        let host = &suite.host;
+        let test = TestSource {
+            checkout: suite.place.clone(),
+            ..TestSource::new(host, name, file, matter, source)
+        };
+        let by_host = |reason: String, line| SkippedByHost {
+            reason,
+            by_host: true,
+            line,
+        };
+        let skipped = if let Some(option) = suite.features.refuses(&test.matter) {
+            Some(SkippedByHost {
                 reason: option,
                 by_host: false,
                 line: None,
-            }),
-            None => suite
-                .host
-                .refuses(name, &matter, source)
-                .map(|(reason, line)| SkippedByHost {
-                    reason: reason.to_owned(),
-                    by_host: true,
-                    line,
-                }),
-        };
-        let source = TestSource {
-            checkout: suite.place.clone(),
-            ..TestSource::new(&suite.host, name, file, matter, source)
+            })
+        } else if let Some((reason, line)) = host.refuses(name, &test.matter, source) {
+            Some(by_host(reason.to_owned(), line))
+        } else if let Err(unprovable) = test.seal(host) {
+            Some(by_host(unprovable.to_string(), None))
+        } else {
+            None
         };
         Self {
             suite: Arc::clone(suite),
-            source,
+            source: test,
             skipped,
         }
     }
@@ -454,7 +473,7 @@ mod tests {
             checkout: PathBuf::new(),
             file: "test/a.js".into(),
             imports: false,
-            creates_realms: false,
+            bypasses_seal: false,
             needs_process: false,
         }
     }

@@ -14,11 +14,15 @@ pub struct HostCheck {
 }
 
 impl HostCheck {
+    /// Whether the check is a negative test of the phase `runtime`.
+    pub fn expects_runtime_error(&self) -> bool {
+        OF_ERROR_TYPE.iter().any(|check| check.title == self.title)
+    }
+
     /// Whether no verdict can be trusted if the check fails.
     pub fn is_essential(&self) -> bool {
         // A test that must not parse throws something else if it does, so the phase of its error is a refinement.
-        // So is the check of a thrown text, for which an engine would also fail each `assert.throws`.
-        (self.must_fail && self.matter != PARSE && self.title != LOOKALIKE.title)
+        (self.must_fail && self.matter != PARSE)
             || [SCRIPT.title, SCRIPT_END.title].contains(&self.title)
             || WARM.iter().any(|(check, _)| check.title == self.title)
     }
@@ -86,11 +90,18 @@ pub const SYNTAX_ERROR: HostCheck = passes(
     PARSE,
     "var = ; // no RangeError: here",
 );
-const LOOKALIKE: HostCheck = fails(
+const THROWN_TEXT: HostCheck = fails(
     "the output tells a TypeError from a text that reads like one",
     ENGINE_ERROR.matter,
     "throw 'TypeError: no error';",
 );
+const RENAMED_ERROR: HostCheck = fails(
+    "the output tells a TypeError from another error of that name",
+    ENGINE_ERROR.matter,
+    "var error = new RangeError('other');\nerror.name = 'TypeError';\nthrow error;",
+);
+/// The checks which show that a host's `error-type` is right.
+pub const OF_ERROR_TYPE: [HostCheck; 4] = [OWN_ERROR, ENGINE_ERROR, THROWN_TEXT, RENAMED_ERROR];
 pub const REJECTION: HostCheck = passes(
     "a test passes despite an unhandled promise rejection",
     "",
@@ -127,7 +138,8 @@ pub const ALL: &[HostCheck] = &[
         PARSE,
         "throw new SyntaxError('late');",
     ),
-    LOOKALIKE,
+    THROWN_TEXT,
+    RENAMED_ERROR,
     passes(
         "tests are global scripts",
         "",

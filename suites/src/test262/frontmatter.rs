@@ -36,6 +36,12 @@ impl Frontmatter {
         })
     }
 
+    /// Returns the type of the error that the test expects while its code runs, if it expects one.
+    pub fn runtime_error(&self) -> Option<&str> {
+        let negative = self.negative.as_ref()?;
+        (negative.phase == Phase::Runtime).then_some(&negative.kind)
+    }
+
     /// Whether only a mark can show that the test has reached its end. A negative test ends with its error, an
     /// asynchronous one has a message of its own, and nothing may be added to a raw one.
     pub fn needs_end_mark(&self) -> bool {

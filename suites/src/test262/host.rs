@@ -15,6 +15,7 @@ use toml::Spanned;
 use super::choice::is_below;
 use super::frontmatter::Frontmatter;
 use super::marks::Marks;
+use super::seal::ErrorType;
 use super::template::{Filling, GoalError, Piece, argument, filled, has_piece, pieces, with_mark};
 use super::warm::{WarmFile, WarmHost};
 use super::wpt_host::WptHost;
@@ -91,8 +92,8 @@ pub struct Host {
     /// Patterns that find the reason of a failure.
     pub reasons: Vec<String>,
     pub(super) uncaught: Uncaught,
-    /// Whether the shell reports an uncaught error by its `name`, so that a [seal](Marks::Sealed) shows.
-    pub(super) prints_name: bool,
+    /// Where the type in the shell's report of an error comes from, if that is known.
+    pub(super) error_type: Option<ErrorType>,
     can_block: bool,
     /// The shell's flags for each feature, or flag of the frontmatter.
     flags: BTreeMap<String, Vec<String>>,
@@ -126,7 +127,7 @@ struct HostFile {
     warm: Option<WarmFile>,
     wpt: Option<WptHost>,
     error: Option<String>,
-    prints_name: Option<bool>,
+    error_type: Option<ErrorType>,
     abort: Option<RawAbort>,
     reasons: Vec<String>,
     syntax_error: Option<PhaseSigns>,
@@ -296,8 +297,9 @@ impl Host {
             .map_err(|error| content(name, &error.to_string()))?;
         host.prelude = file.prelude_text.unwrap_or(host.prelude);
         // What holds for the inherited pattern need not hold for a new one.
-        let inherited = host.prints_name && file.error.is_none();
-        host.prints_name = file.prints_name.unwrap_or(inherited);
+        if file.error.is_some() || file.error_type.is_some() {
+            host.error_type = file.error_type;
+        }
         host.uncaught.pattern = file.error.unwrap_or(host.uncaught.pattern);
         host.uncaught.phases = file.syntax_error.or(host.uncaught.phases);
         if let Some(abort) = file.abort {
@@ -348,7 +350,7 @@ impl Host {
                 aborts: false,
                 sealed: false,
             },
-            prints_name: false,
+            error_type: None,
             can_block: file.can_block.ok_or_else(|| missing("can-block"))?,
             flags: BTreeMap::new(),
             left_out: Vec::new(),
@@ -594,6 +596,12 @@ impl Goal {
             .filter(|piece| !others.contains(piece))
             .cloned()
             .collect()
+    }
+
+    /// Returns whether the harness comes before a test whose compiled file has these pieces.
+    pub fn has_harness(&self, file: &[Piece]) -> bool {
+        let own_file = self.harness().unwrap_or_default();
+        has_piece(file, Piece::Harness) || has_piece(own_file, Piece::Harness)
     }
 
     /// Returns the pieces of the harness file, which the shell reads first, if there is one.

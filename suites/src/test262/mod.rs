@@ -34,6 +34,7 @@ mod host;
 mod marks;
 mod probe;
 mod read_ahead;
+mod seal;
 mod suite;
 mod template;
 mod warm;

@@ -22,6 +22,7 @@ use super::case::TestSource;
 use super::checks::{self, HostCheck};
 use super::frontmatter::Frontmatter;
 use super::host::{Host, PROBED};
+use super::seal::UnprovableError;
 use super::{TIMEOUT, facts};
 use crate::kind::RunFacts;
 use crate::kit::error::{HostError, OpenError, ProbeError};
@@ -45,6 +46,8 @@ const ERROR_PATTERNS: [&str; 3] = [
     r"(?i:uncaught).*?\b(?P<type>(?:[A-Z]\w*)?Error(?:\$Sealed)?)\b|(?P<SyntaxError>(?i:syntax error|parse error))",
     r"(?P<type>(?:[A-Z]\w*)?Error(?:\$Sealed)?)(?:[:\x1b]| \{|$)|(?P<SyntaxError>(?i:syntax error|parse error)|:\d+: error: )",
 ];
+/// The values of `error-type`, the usual one first.
+const ERROR_TYPES: [&str; 2] = ["name", "constructor"];
 /// The pattern for a shell that fails after an unhandled rejection.
 const REJECTION_PATTERN: &str = r"(?P<rejection>(?i:unhandled.*reject|uncaught \(in promise\)))";
 /// The checks by which a shipped host is taken to fit a shell.
@@ -122,10 +125,10 @@ struct Draft {
     error: String,
     /// Whether the shell aborts after an uncaught error.
     aborts: bool,
-    /// Whether the shell prints the `name` of an uncaught error.
-    prints_name: bool,
-    /// The phases of errors that the pattern cannot name.
-    unnamed: Vec<&'static str>,
+    /// The value of `error-type`, if one lets the pattern prove the type of an error at run time.
+    error_type: Option<&'static str>,
+    /// Whether the pattern names a syntax error.
+    names_syntax_errors: bool,
     /// The sections for modules, if modules can run.
     module: Option<String>,
     /// The names of the facts that hold for the shell.
@@ -153,7 +156,7 @@ impl Draft {
         if !self.has("Intl") {
             lacks.push("Intl".into());
         }
-        if !self.unnamed.is_empty() {
+        if self.error_type.is_none() || !self.names_syntax_errors {
             lacks.push("names of errors".into());
         }
         lacks.extend(self.missing_members());
@@ -170,7 +173,10 @@ impl Draft {
             include_str!("../../../conf/hosts/probed.toml.in"),
             can_block = !self.has("cannot-block"),
             error = self.error,
-            prints_name = self.prints_name,
+            error_type = match self.error_type {
+                Some(value) => format!("error-type = \"{value}\""),
+                None => "# The probe found neither, so tests that expect an error at run time are skipped.".to_owned(),
+            },
             abort = if self.aborts { "fail" } else { "crash" },
             prelude = PRELUDE,
             module = self.module.as_deref().unwrap_or(
@@ -187,9 +193,9 @@ impl Draft {
                 "the shell has no Intl",
             );
         }
-        if !self.unnamed.is_empty() {
+        if !self.names_syntax_errors {
             leave_out(
-                format!("negative = {:?}", self.unnamed),
+                r#"negative = ["parse", "resolution"]"#.into(),
                 "the shell's output does not name the error that they expect",
             );
         }
@@ -285,7 +291,14 @@ impl ShellProbe {
             if host.module.is_none() && (is_proof || check.title == checks::MODULE_FAILURE.title) {
                 continue;
             }
-            let problem = if is_proof && !host.proves_modules() {
+            // The same holds for tests that expect an error at run time.
+            let is_skipped = host.error_type.is_none() && check.expects_runtime_error();
+            if is_skipped && check.must_fail {
+                continue;
+            }
+            let problem = if is_skipped {
+                Some(UnprovableError::UnknownErrorType.to_string())
+            } else if is_proof && !host.proves_modules() {
                 Some("modules are unproved, since the host has no %{mark} for them".to_owned())
             } else {
                 probe.problem(&host, check)?
@@ -340,6 +353,7 @@ impl ShellProbe {
         let signs = Host::signs();
         let mut draft = Draft {
             error: ERROR_PATTERNS[0].into(),
+            error_type: Some(ERROR_TYPES[0]),
             facts: self.survey(&signs)?,
             ..Draft::default()
         };
@@ -350,9 +364,6 @@ impl ShellProbe {
             }
         }
         self.find_errors(&mut draft)?;
-        let mut sealing = draft.host()?;
-        sealing.prints_name = true;
-        draft.prints_name = self.works(&sealing, &[checks::OWN_ERROR, checks::ENGINE_ERROR])?;
         if draft.has("Promise") {
             self.find_rejections(&mut draft)?;
         }
@@ -442,19 +453,29 @@ impl ShellProbe {
                 error: pattern.into(),
                 ..draft.clone()
             };
-            let host = tried.host()?;
-            if !self.works(&host, &[checks::OWN_ERROR, checks::ENGINE_ERROR])? {
-                tried.unnamed.push("runtime");
-            }
-            if !self.works(&host, &[checks::SYNTAX_ERROR])? {
-                tried.unnamed.extend(["parse", "resolution"]);
-            }
+            tried.names_syntax_errors = self.works(&tried.host()?, &[checks::SYNTAX_ERROR])?;
+            tried.error_type = self.find_error_type(&tried)?;
             drafts.push(tried);
         }
-        if let Some(best) = drafts.into_iter().min_by_key(|tried| tried.unnamed.len()) {
+        let faults = |tried: &Draft| (!tried.names_syntax_errors, tried.error_type.is_none());
+        if let Some(best) = drafts.into_iter().min_by_key(faults) {
             *draft = best;
         }
         Ok(())
+    }
+
+    /// Returns the value of `error-type` with which the pattern of a draft tells errors from their lookalikes.
+    fn find_error_type(&self, draft: &Draft) -> Result<Option<&'static str>, HostError> {
+        for value in ERROR_TYPES {
+            let tried = Draft {
+                error_type: Some(value),
+                ..draft.clone()
+            };
+            if self.works(&tried.host()?, &checks::OF_ERROR_TYPE)? {
+                return Ok(Some(value));
+            }
+        }
+        Ok(None)
     }
 
     /// Adds the pattern for unhandled rejections if the shell needs it, and if it does not hide other errors.

@@ -138,7 +138,10 @@ impl SuiteKind for Arc<Test262Suite> {
             self.place.join(TESTS).display(),
             test.name
         );
-        if let Some((matter, texts)) = self.ahead.get().and_then(|ahead| ahead.get(test.name)) {
+        // The few tests that expect an error at run time are read whole, to see whether a seal holds for them.
+        if let Some((matter, texts)) = self.ahead.get().and_then(|ahead| ahead.get(test.name))
+            && matter.runtime_error().is_none()
+        {
             return Ok(Box::new(Test262Prepared::new(
                 self,
                 test.name,

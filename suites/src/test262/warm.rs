@@ -7,13 +7,11 @@ use super::choice::is_below;
 use super::host::{Goal, GoalFile};
 use super::template::GoalError;
 
-/// The member of `$262` that creates a realm.
-pub const CREATE_REALM: &str = "createRealm";
 /// Tests that mention any of these never run warm: hosts start threads or set flags of the engine for them, they
 /// compare the main realm with a new one, or they go on after their promise jobs.
 pub const OF_PROCESS: [&str; 9] = [
     "waitAsync",
-    CREATE_REALM,
+    "createRealm",
     "$262.agent",
     "atomicsHelper",
     "CanBlockIsFalse",
