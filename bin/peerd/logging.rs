@@ -172,7 +172,7 @@ impl LogFile {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        flotilla_os::lock(&self.state)
     }
 
     fn reopen(&self) -> Result<(), LogError> {

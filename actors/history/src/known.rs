@@ -50,13 +50,13 @@ impl KnownResults {
     pub(super) fn set(&self, results: LastResults) {
         // Called once per run.
         let _ = self.0.results.set(results);
-        *self.0.read.lock().unwrap_or_else(PoisonError::into_inner) = true;
+        *flotilla_os::lock(&self.0.read) = true;
         self.0.was_read.notify_all();
     }
 
     /// Waits at most `patience` until the results are read. Returns whether they are.
     pub fn wait(&self, patience: Duration) -> bool {
-        let read = self.0.read.lock().unwrap_or_else(PoisonError::into_inner);
+        let read = flotilla_os::lock(&self.0.read);
         let waited = self
             .0
             .was_read

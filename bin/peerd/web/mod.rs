@@ -13,7 +13,7 @@ use std::io;
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
 use access::{Access, is_local_host};
@@ -340,7 +340,7 @@ impl Seats {
             is_kept: false.into(),
             has_asked: false.into(),
         });
-        let mut seats = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seats = flotilla_os::lock(&self.0);
         let mut taken: Vec<_> = seats
             .iter()
             .filter_map(Weak::upgrade)

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::{fs, io};
 
 use flotilla_messages::recipe::harness_path;
@@ -88,11 +88,7 @@ impl FailedFiles {
 
     /// Returns the path of the file of the test with this id, if it was written.
     pub fn written(&self, id: &str) -> Option<PathBuf> {
-        self.files
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(id)?
-            .clone()
+        flotilla_os::lock(&self.files).get(id)?.clone()
     }
 
     /// Returns the path of a test's file, after writing it. `None` if that is not possible, or if too many tests failed.
@@ -101,7 +97,7 @@ impl FailedFiles {
             return recorded.compiled_file(&case.id);
         }
         let place = self.place.as_ref()?;
-        let mut files = self.files.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut files = flotilla_os::lock(&self.files);
         if let Some(known) = files.get(&case.id) {
             return known.clone();
         }

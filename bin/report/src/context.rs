@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use flotilla_messages::{ProcessSetup, Streams};
 use flotilla_messages::{System, TestCase, TestName, TestReport, shell_words};
@@ -296,7 +296,7 @@ impl Reported {
 
     /// Adds a failure, and returns how much of it should be shown: nothing if the test failed in the same way before.
     pub fn add(&self, report: &TestReport) -> Extent {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = flotilla_os::lock(&self.state);
         if self.repeated
             && !state
                 .seen

@@ -6,7 +6,7 @@ mod system;
 
 use std::io::{self, PipeReader, PipeWriter, Read, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use flotilla_messages::{ExitCode, StopReason};
 
@@ -114,6 +114,6 @@ impl WatchState {
     }
 
     fn ending(&self) -> MutexGuard<'_, EndingSignals> {
-        self.ending.lock().unwrap_or_else(PoisonError::into_inner)
+        crate::lock(&self.ending)
     }
 }

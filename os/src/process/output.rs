@@ -3,7 +3,7 @@
 use std::fs::File;
 #[cfg(unix)]
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use flotilla_messages::{Captured, CaseId, OutputViewer, PrintedTo, TestName};
 #[cfg(unix)]
@@ -305,7 +305,7 @@ impl LiveOutput {
     }
 
     fn latest(&self) -> MutexGuard<'_, LatestOutput> {
-        self.latest.lock().unwrap_or_else(PoisonError::into_inner)
+        crate::lock(&self.latest)
     }
 }
 

@@ -4,7 +4,7 @@
 //! pause does not count against the time limit.
 
 use std::io::{self, PipeReader, PipeWriter, Read, Write};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use flotilla_messages::{LeaseId, OutputViewer};
 
@@ -144,6 +144,6 @@ impl StopSwitch {
     }
 
     fn state(&self) -> MutexGuard<'_, SwitchState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        crate::lock(&self.state)
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use flotilla_messages::inputs::{DifferencePiece, Digest, Effort, MAX_PACK_SIZE, Pack};
 use flotilla_store::inputs::{Bases, Packs, SendError, Tree};
@@ -103,7 +103,7 @@ impl Packing {
     }
 
     fn is_first_difference(&self, blob: Digest) -> bool {
-        let mut patched = self.patched.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut patched = flotilla_os::lock(&self.patched);
         patched.insert(blob)
     }
 }

@@ -292,7 +292,7 @@ impl Control {
     }
 
     fn state(&self) -> MutexGuard<'_, ControlState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        flotilla_os::lock(&self.state)
     }
 }
 

@@ -93,7 +93,7 @@ impl Permits {
     }
 
     fn state(&self) -> MutexGuard<'_, PermitsState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        flotilla_os::lock(&self.state)
     }
 }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU32};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use flotilla_messages::{Program, TestCase};
 use flotilla_os::process::{HAS_FORK_SERVER, Launch, Launcher, Resident};
@@ -111,7 +111,7 @@ impl Residents {
     }
 
     fn kept(&self) -> MutexGuard<'_, BTreeMap<usize, Resident>> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+        flotilla_os::lock(&self.kept)
     }
 }
 

@@ -5,7 +5,7 @@ use std::io::{self, PipeReader, PipeWriter, Read, Write};
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::os::fd::AsFd;
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -62,7 +62,7 @@ pub(super) struct SharedCounters(Arc<Mutex<DatagramCounters>>);
 
 impl SharedCounters {
     pub(super) fn lock(&self) -> MutexGuard<'_, DatagramCounters> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        flotilla_os::lock(&self.0)
     }
 }
 

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
 
 use flotilla_messages::inputs::{
@@ -109,7 +109,7 @@ impl Bases {
     pub fn prepare(&self, blob: &Digest, held: &[Digest]) -> Option<(Digest, Arc<[u8]>)> {
         let file = self.changed.get(blob)?;
         let base = file.base.filter(|base| held.contains(&base.digest));
-        let mut state = file.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = flotilla_os::lock(&file.state);
         if let Err(error) = self.update(blob, &file.source, base, &mut state) {
             log::info!("no difference for {}: {error}", file.source.path.display());
         }

@@ -193,10 +193,7 @@ impl Walk<'_> {
     }
 
     fn keep(&self, position: Position, found: Result<FoundDirectory, ScanError>) {
-        self.found
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .push((position, found));
+        flotilla_os::lock(&self.found).push((position, found));
     }
 
     /// Adds these entries of the directory at `path`.
@@ -324,7 +321,7 @@ impl Walk<'_> {
         let path = location.path.to_owned();
         // A small file is read straight into a large block, and if its content is kept, it stays there: the block is split, and
         // the next file is read into the rest. That saves an allocation and a copy for each of many thousands of files.
-        let blocks = || self.blocks.lock().unwrap_or_else(PoisonError::into_inner);
+        let blocks = || flotilla_os::lock(&self.blocks);
         let unused = blocks().pop().filter(|block| block.len() >= BUFFER);
         let mut block = unused.unwrap_or_else(|| BytesMut::zeroed(BLOCK));
         let buffer = &mut block[..BUFFER];

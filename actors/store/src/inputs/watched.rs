@@ -8,7 +8,7 @@
 use std::fs;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Mutex, OnceLock};
 
 use flotilla_messages::inputs::Digest;
 use flotilla_os::files::FileStamp;
@@ -134,7 +134,7 @@ impl WatchedFile {
     /// since 1970. The first time, it calls `tell` with what happened, and other callers wait for that.
     pub fn has_changed(&self, since: i64, tell: impl FnOnce(&str)) -> bool {
         let found = fs::metadata(&self.path);
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = flotilla_os::lock(&self.last);
         let was_told = last.differs || last.restored.is_some();
         match &found {
             Ok(meta) if last.stat == Some(FileStamp::from(meta)) => {}

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::fs::File;
 use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant, SystemTime};
 
 use flotilla_messages::{
@@ -446,7 +446,7 @@ struct KnownTests {
 
 impl RecordedCases {
     fn known(&self) -> MutexGuard<'_, KnownTests> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        flotilla_os::lock(&self.0)
     }
 
     pub(crate) fn note(&self, body: &LineBody) {

@@ -9,7 +9,6 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::PoisonError;
 
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_net::trust::identity::Home;
@@ -69,7 +68,7 @@ pub fn grants(
 
 /// Prints those of these paths that have not been printed, apart from the installed system.
 pub fn announce<'a>(root: &TreeRoot, who_gets: &str, paths: impl IntoIterator<Item = &'a PathBuf>) {
-    let mut printed = root.printed.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut printed = flotilla_os::lock(&root.printed);
     let notable = paths.into_iter().filter(|path| !is_systems(path));
     let new = notable.filter(|path| printed.insert((*path).clone()));
     let new: Vec<String> = new.map(|path| shown(path)).collect();

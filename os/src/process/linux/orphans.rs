@@ -10,7 +10,7 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::sync::{Mutex, PoisonError, TryLockError};
+use std::sync::{Mutex, TryLockError};
 use std::time::{Duration, Instant};
 use std::{fmt, io};
 
@@ -189,7 +189,7 @@ impl Orphans {
     /// Ends all orphans. Must be called after the run, when none of its leases is running. Returns whether nothing is
     /// left; takes up to three seconds if something is.
     pub fn end_all(&self) -> bool {
-        let _settled = self.settled.lock().unwrap_or_else(PoisonError::into_inner);
+        let _settled = crate::lock(&self.settled);
         let until = Instant::now() + LAST_SCAN_TIMEOUT;
         while let Ok(scan) = self.scan(None) {
             if scan.killed.is_empty() && !scan.unsure {
