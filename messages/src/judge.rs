@@ -402,7 +402,7 @@ impl fmt::Display for Phase {
 /// How an engine's shell reports an uncaught error.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Uncaught {
-    /// A regular expression whose group `type` is the name of the error's constructor; its group `phase`, if it has
+    /// A regular expression whose group `type` is the error's type as the shell prints it; its group `phase`, if it has
     /// one, is the phase's name. Some shells do not name some errors: if a group named after an error matches instead
     /// (`SyntaxError`, then of the phase parse, or `Test262Error`), it is that error. If the group `rejection`
     /// matches instead, the shell ended because of an unhandled promise rejection, which is not an error of the
@@ -419,11 +419,12 @@ pub struct Uncaught {
     pub sealed: bool,
 }
 
-/// What the harness of a negative test adds to the `name` of the error that it expects; see [`Uncaught::sealed`].
-pub const SEAL: &str = "$Sealed";
+/// What the harness of a negative test puts before the `name` of the error that it expects; see [`Uncaught::sealed`].
+/// A pattern for names of errors, such as `\w*Error`, matches the longer name too.
+pub const SEAL: &str = "Sealed_";
 
 /// Regular expressions for the report of a SyntaxError, from the match of [`Uncaught::pattern`] on. The first that matches
-/// counts. If none does, the phase is unknown, and only the error's type is checked.
+/// counts. If none does, the phase is unknown. That fails a test which expects the error at run time, and no other.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PhaseSigns {

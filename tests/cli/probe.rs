@@ -44,6 +44,9 @@ fn an_unknown_shell_gets_the_verdicts_of_a_known_one_or_skips_with_a_reason() {
     assert!(compared > 20, "{}", ran.all());
 }
 
+/// Throws a text, as a faulty engine might. A test that mentioned the error would be skipped.
+const THROWS_TEXT: &str = "throw 'TypeE' + 'rror: x';";
+
 /// Runs a test with this flag and this code, which expects an error of this type at run time.
 fn run_negative(tree: &Fixture, options: &[&str], flag: &str, kind: &str, code: &str) -> Ran {
     let matter = format!("flags: [{flag}]\nnegative: {{phase: runtime, type: {kind}}}");
@@ -59,29 +62,21 @@ fn a_value_that_only_reads_like_the_expected_error_does_not_pass_on_a_probed_she
     says(&run("TypeError", "null.x;"), 0, &["1 passed"]);
     let own = "throw new Test262Error('x');";
     says(&run("Test262Error", own), 0, &["1 passed"]);
-    for (kind, code) in [
-        ("TypeError", "throw 'TypeError: x';"),
-        ("Test262Error", "throw 'Test262Error: x';"),
-        (
-            "TypeError",
-            "var error = new RangeError('x'); error.name = 'TypeError'; throw error;",
-        ),
-    ] {
-        says(&run(kind, code), 1, &["only reads like one"]);
-    }
+    says(&run("TypeError", THROWS_TEXT), 1, &["only reads like one"]);
     for (kind, code) in [
         ("TypeError", "class E extends TypeError {} throw new E();"),
         ("TypeError", "try { null.x; } catch (e) { throw '' + e; }"),
-        ("OwnError", "throw 'OwnError: x';"),
+        ("OwnError", "null.x;"),
     ] {
-        says(&run(kind, code), 2, &["prints only the name"]);
+        says(&run(kind, code), 2, &["could forge"]);
     }
 }
 
 #[test]
 fn a_raw_test_is_sealed_by_a_file_before_it_or_is_skipped() {
     let tree = with_shell(checkout(), "cat \"$@\" > \"$1.js\"; exec $JS \"$1.js\"");
-    let start = "can-block = false\nerror = '(?P<type>\\w*Error[\\w$]*): '\nerror-type = 'name'\n[script]\n";
+    let start =
+        "can-block = false\nerror = '(?P<type>\\w*Error): '\nerror-type = 'name'\n[script]\n";
     let one = "args = ['%{compiled}']\nfile = '%{harness}%{test}'";
     let two =
         "args = ['%{compiled-harness}', '%{compiled}']\nharness = '%{harness}'\nfile = '%{test}'";
@@ -89,9 +84,20 @@ fn a_raw_test_is_sealed_by_a_file_before_it_or_is_skipped() {
     tree.file("two.toml", format!("{start}{two}"));
     let run = |host, code| run_negative(&tree, &["--host", host], "raw", "TypeError", code);
     says(&run("two.toml", "null.x;"), 0, &["1 passed"]);
-    let text = "throw 'TypeError: x';";
-    says(&run("two.toml", text), 1, &["only reads like one"]);
-    says(&run("one.toml", text), 2, &["prints only the name"]);
+    says(&run("two.toml", THROWS_TEXT), 1, &["only reads like one"]);
+    says(
+        &run("one.toml", THROWS_TEXT),
+        2,
+        &["only after a file `harness`"],
+    );
+    let early = run_negative(
+        &tree,
+        &["--host", "two.toml"],
+        "noStrict",
+        "SyntaxError",
+        "var = ;",
+    );
+    says(&early, 2, &["lacks a pattern `runtime`"]);
 }
 
 #[test]
@@ -101,15 +107,18 @@ fn a_host_must_say_truly_where_the_type_of_an_error_comes_from() {
         [script]\nargs = ['%{compiled}']\nfile = '%{strict}%{harness}%{test}'";
     tree.file("silent.toml", host);
     tree.file("wrong.toml", format!("error-type = 'constructor'\n{host}"));
-    let text = "throw 'TypeError: x';";
     let options = ["--host", "silent.toml"];
-    let ran = run_negative(&tree, &options, "noStrict", "TypeError", text);
-    says(&ran, 2, &["has no 'error-type'"]);
+    let ran = run_negative(&tree, &options, "noStrict", "TypeError", THROWS_TEXT);
+    says(&ran, 2, &["lacks `error-type`"]);
 
     let check = |host| tree.subcommand(&["host", "check", "./myjs", "--host", host]);
-    says(&check("silent.toml"), 0, &["has no 'error-type'"]);
+    says(&check("silent.toml"), 0, &["lacks `error-type`"]);
     let lookalike = "no   the output tells a TypeError from a text that reads like one";
-    says(&check("wrong.toml"), 1, &[lookalike]);
+    says(
+        &check("wrong.toml"),
+        1,
+        &[lookalike, "`error-type` is wrong"],
+    );
 }
 
 #[test]

@@ -21,9 +21,9 @@ SCRIPT = '[script]\nargs = ["%{compiled}"]\nfile = "%{strict}%{prelude}%{harness
 PRELUDE = 'var $262 = { gc: typeof gc === "function" ? gc : undefined };'
 # How each shell reports an uncaught error, read off its output.
 ERRORS = {
-    "duk": r"(?m)^(?P<type>[\w$]+):",
-    "mujs": r"(?m)^(?P<type>[\w$]+):",
-    "rhino": r"uncaught JavaScript (?:runtime exception|throw): (?P<type>[\w$]+)|(?P<SyntaxError>Compilation produced \d+ syntax errors)",
+    "duk": r"(?m)^(?P<type>\w*Error)\b",
+    "mujs": r"(?m)^(?P<type>\w*Error)\b",
+    "rhino": r"uncaught JavaScript (?:runtime exception|throw): (?P<type>\w+)|(?P<SyntaxError>Compilation produced \d+ syntax errors)",
 }
 
 

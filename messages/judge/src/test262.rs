@@ -144,10 +144,15 @@ fn parse_report(host: HostPatterns<'_>, pattern: &Regex, found: &First<'_>) -> O
     if let Some(kind) = captures.name("type") {
         // A group such as `[^:\n]*` takes the CR of a line's end.
         let name = kind.as_str().trim_end_matches('\r');
-        let unsealed = name.strip_suffix(SEAL);
+        let unsealed = name.strip_prefix(SEAL);
         let name = unsealed.unwrap_or(name);
         let phase = phase_of_error(host, name, found);
-        let line = line_at(kind.start()).replacen(SEAL, "", 1);
+        let seal_length = if unsealed.is_some() { SEAL.len() } else { 0 };
+        let line = line_at(kind.start() + seal_length);
+        // A loose pattern takes the harness's mark for an error named `Test262`.
+        if line == HARNESS_LOADED {
+            return None;
+        }
         return Some(ShellReport::Error(ReportedError {
             kind: name.to_owned(),
             phase,
@@ -209,7 +214,7 @@ pub(super) fn failure<'t>(
         {
             Some(before_the_test(&found, harness))
         }
-        (Some(negative), Some(found)) => mismatch(&found, negative, host.uncaught),
+        (Some(negative), Some(found)) => mismatch(&found, negative, host.uncaught, harness),
         (Some(Negative { kind, .. }), None) => Some(format!(
             "expected a {kind}, but the output reports no error ({ended})"
         )),
@@ -258,7 +263,12 @@ fn before_the_test(found: &ReportedError, harness: HarnessReport) -> String {
 }
 
 /// How the error that ended a test differs from the expected one.
-fn mismatch(found: &ReportedError, negative: &Negative, uncaught: &Uncaught) -> Option<String> {
+fn mismatch(
+    found: &ReportedError,
+    negative: &Negative,
+    uncaught: &Uncaught,
+    harness: HarnessReport,
+) -> Option<String> {
     let Negative { phase, kind } = negative;
     if found.kind != *kind {
         return Some(format!(
@@ -266,7 +276,13 @@ fn mismatch(found: &ReportedError, negative: &Negative, uncaught: &Uncaught) -> 
             shortened(&found.line)
         ));
     }
+    // If the harness and the test are one program, the harness's report shows that both have been parsed.
+    let may_be_from_parser = kind == SYNTAX_ERROR && harness != HarnessReport::Joined;
     match found.phase {
+        None if *phase == Phase::Runtime && may_be_from_parser => Some(format!(
+            "expected a {kind} (phase {phase}), but nothing shows that code was running: {}",
+            shortened(&found.line)
+        )),
         Some(other) if other != *phase => Some(format!(
             "the {kind} came in phase {other}, expected phase {phase}"
         )),
@@ -381,7 +397,7 @@ mod tests {
     fn a_sealed_test_passes_only_with_the_seal() {
         let uncaught = Uncaught {
             sealed: true,
-            ..with_pattern(r"(?m)^(?P<type>[\w$]+)(?:: |$)")
+            ..with_pattern(r"(?m)^(?P<type>\w+):")
         };
         let negative = Negative {
             phase: Phase::Runtime,
@@ -395,14 +411,29 @@ mod tests {
             };
             failure(&output, Some(&negative), false, &uncaught)
         };
-        assert_eq!(judged("TypeError$Sealed: x"), None);
+        assert_eq!(judged("Sealed_TypeError: x"), None);
         assert_eq!(
             judged("TypeError: x").unwrap(),
             "expected a TypeError, but the uncaught value only reads like one: TypeError: x"
         );
         assert_eq!(
-            judged("RangeError$Sealed: x").unwrap(),
+            judged("Sealed_RangeError: x").unwrap(),
             "uncaught RangeError: x, expected a TypeError (phase runtime)"
+        );
+        assert_eq!(
+            judged(HARNESS_LOADED).unwrap(),
+            "expected a TypeError, but the output reports no error (ended with exit code 1)"
+        );
+    }
+
+    #[test]
+    fn a_syntax_error_at_run_time_needs_a_sign_of_its_phase() {
+        let negative = Some((Phase::Runtime, "SyntaxError"));
+        let with_phase = "Uncaught in runtime: SyntaxError";
+        assert_eq!(why(with_phase, "", 1, negative), None);
+        assert_eq!(
+            why("Uncaught SyntaxError", "", 1, negative).unwrap(),
+            "expected a SyntaxError (phase runtime), but nothing shows that code was running: SyntaxError"
         );
     }
 
@@ -561,7 +592,7 @@ mod tests {
         let phases = [Phase::Parse, Phase::Resolution, Phase::Runtime];
         for (report, expected) in [
             ("SyntaxError: x in a.js:1\n", [true, false, false]),
-            ("SyntaxError: of no known phase\n", [true, true, true]),
+            ("SyntaxError: of no known phase\n", [true, true, false]),
             ("SyntaxError: x in a_FIXTURE.js\n", [false, true, false]),
             ("SyntaxError: x\n  at a.js\n", [false, false, true]),
             ("ReferenceError: x\n", [true, true, true]),

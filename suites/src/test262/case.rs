@@ -162,17 +162,19 @@ impl TestSource {
         else {
             return Ok(None);
         };
-        match host.error_type {
-            None => Err(UnprovableError::UnknownErrorType),
-            Some(ErrorType::Constructor) => Ok(None),
-            // Nothing comes before a raw test on a shell that reads only one file.
-            Some(ErrorType::Name) if self.bypasses_seal || !goal.has_harness(&goal.file(false)) => {
-                Err(UnprovableError::Unsealable)
-            }
-            Some(ErrorType::Name) => match Seal::new(kind, self.matter.has_flag("raw")) {
-                Some(seal) => Ok(Some(seal)),
-                None => Err(UnprovableError::Unsealable),
-            },
+        let error_type = host.error_type.ok_or(UnprovableError::NoErrorType)?;
+        if kind == "SyntaxError" && !goal.is_one_program() && !host.shows_runtime_phase() {
+            return Err(UnprovableError::NoPhase);
+        }
+        if error_type == ErrorType::Constructor {
+            return Ok(None);
+        }
+        if !goal.has_harness(&goal.file(false)) {
+            return Err(UnprovableError::NoHarness);
+        }
+        match Seal::new(kind, self.matter.has_flag("raw")) {
+            Some(seal) if !self.bypasses_seal => Ok(Some(seal)),
+            _ => Err(UnprovableError::Forgeable),
         }
     }
 

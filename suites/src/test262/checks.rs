@@ -14,8 +14,8 @@ pub struct HostCheck {
 }
 
 impl HostCheck {
-    /// Whether the check is a negative test of the phase `runtime`.
-    pub fn expects_runtime_error(&self) -> bool {
+    /// Whether the check shows that a host's `error-type` is right.
+    pub fn is_of_error_type(&self) -> bool {
         OF_ERROR_TYPE.iter().any(|check| check.title == self.title)
     }
 
@@ -23,6 +23,7 @@ impl HostCheck {
     pub fn is_essential(&self) -> bool {
         // A test that must not parse throws something else if it does, so the phase of its error is a refinement.
         (self.must_fail && self.matter != PARSE)
+            || self.is_of_error_type()
             || [SCRIPT.title, SCRIPT_END.title].contains(&self.title)
             || WARM.iter().any(|(check, _)| check.title == self.title)
     }
@@ -75,10 +76,11 @@ pub const SCRIPT_END: HostCheck = passes(
 );
 pub const FAILURE: HostCheck = fails("a failed assertion fails its test", "", "assert(false);");
 // Some shells print the line of an error. The comments mislead a pattern that takes the name from there.
+// An error without a message has no colon after its name.
 pub const OWN_ERROR: HostCheck = passes(
     "a Test262Error is named",
     "negative: {phase: runtime, type: Test262Error}",
-    "throw new Test262Error('on purpose'); // no RangeError: here",
+    "throw new Test262Error(); // no RangeError: here",
 );
 pub const ENGINE_ERROR: HostCheck = passes(
     "the output names an uncaught TypeError",
@@ -102,6 +104,8 @@ const RENAMED_ERROR: HostCheck = fails(
 );
 /// The checks which show that a host's `error-type` is right.
 pub const OF_ERROR_TYPE: [HostCheck; 4] = [OWN_ERROR, ENGINE_ERROR, THROWN_TEXT, RENAMED_ERROR];
+/// Stands for those checks on a host without that key.
+pub const NO_ERROR_TYPE: HostCheck = passes("tests that expect an error at run time", "", "");
 pub const REJECTION: HostCheck = passes(
     "a test passes despite an unhandled promise rejection",
     "",

@@ -411,6 +411,14 @@ impl Host {
         })
     }
 
+    /// Whether the report of a SyntaxError can show that code was running.
+    pub(super) fn shows_runtime_phase(&self) -> bool {
+        let Uncaught {
+            pattern, phases, ..
+        } = &self.uncaught;
+        pattern.contains("<phase>") || phases.as_ref().is_some_and(|signs| signs.runtime.is_some())
+    }
+
     /// Whether a module marks its end. If not, it passes whenever the shell exits with 0.
     pub(super) fn proves_modules(&self) -> bool {
         let goal = self.imported_module.as_ref().or(self.module.as_ref());

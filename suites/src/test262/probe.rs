@@ -39,12 +39,11 @@ const COMPILED: &str = "test/compiled.js";
 /// The prelude of all drafts.
 const PRELUDE: &str = include_str!("../../../conf/hosts/probed.js");
 /// Patterns for uncaught errors, the strictest first: the name begins a line, follows the word "uncaught", or stands
-/// anywhere before a colon. Some shells do not name a SyntaxError. A name may have the
-/// [seal](flotilla_messages::judge::SEAL).
+/// anywhere before a colon. Some shells do not name a SyntaxError.
 const ERROR_PATTERNS: [&str; 3] = [
-    r"^(?P<type>(?:[A-Z]\w*)?Error(?:\$Sealed)?)\b",
-    r"(?i:uncaught).*?\b(?P<type>(?:[A-Z]\w*)?Error(?:\$Sealed)?)\b|(?P<SyntaxError>(?i:syntax error|parse error))",
-    r"(?P<type>(?:[A-Z]\w*)?Error(?:\$Sealed)?)(?:[:\x1b]| \{|$)|(?P<SyntaxError>(?i:syntax error|parse error)|:\d+: error: )",
+    r"^(?P<type>(?:[A-Z]\w*)?Error)\b",
+    r"(?i:uncaught).*?\b(?P<type>(?:[A-Z]\w*)?Error)\b|(?P<SyntaxError>(?i:syntax error|parse error))",
+    r"(?P<type>(?:[A-Z]\w*)?Error)(?:[:\x1b]| \{|$)|(?P<SyntaxError>(?i:syntax error|parse error)|:\d+: error: )",
 ];
 /// The values of `error-type`, the usual one first.
 const ERROR_TYPES: [&str; 2] = ["name", "constructor"];
@@ -291,19 +290,19 @@ impl ShellProbe {
             if host.module.is_none() && (is_proof || check.title == checks::MODULE_FAILURE.title) {
                 continue;
             }
-            // The same holds for tests that expect an error at run time.
-            let is_skipped = host.error_type.is_none() && check.expects_runtime_error();
-            if is_skipped && check.must_fail {
+            if host.error_type.is_none() && check.is_of_error_type() {
                 continue;
             }
-            let problem = if is_skipped {
-                Some(UnprovableError::UnknownErrorType.to_string())
-            } else if is_proof && !host.proves_modules() {
+            let problem = if is_proof && !host.proves_modules() {
                 Some("modules are unproved, since the host has no %{mark} for them".to_owned())
             } else {
                 probe.problem(&host, check)?
             };
             results.push((*check, problem));
+        }
+        if host.error_type.is_none() {
+            let problem = UnprovableError::NoErrorType.to_string();
+            results.push((checks::NO_ERROR_TYPE, Some(problem)));
         }
         if host.warm.is_some() {
             results.extend(probe.check_warm(&host)?);
@@ -545,6 +544,9 @@ impl ShellProbe {
         };
         let judged = flotilla_judge::judge(&judge, &output, None);
         Ok(match (judged.outcome == Outcome::Pass, check.must_fail) {
+            (true, true) if check.is_of_error_type() => {
+                Some("a test that must fail has passed, so `error-type` is wrong".into())
+            }
             (true, true) => Some("a test that must fail has passed".into()),
             // The missing mark fails such a test, but nothing would fail a raw one.
             (false, true) if check.is_essential() && output.exit.success() => {
@@ -574,7 +576,12 @@ impl ShellProbe {
             .replace(file.as_ref(), &text)
             .map_err(|error| self.error(error))?;
         let matter = Frontmatter::read(&text).unwrap_or_default();
-        Ok((root, TestSource::new(host, name, file, matter, &text)))
+        // The checks of lookalikes mention errors, but none of them copies a seal.
+        let source = TestSource {
+            bypasses_seal: false,
+            ..TestSource::new(host, name, file, matter, &text)
+        };
+        Ok((root, source))
     }
 
     /// Runs a check. Returns its judge and its output; `None` if the host cannot run such tests.

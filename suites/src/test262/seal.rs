@@ -1,7 +1,7 @@
 //! How a negative test of the phase `runtime` proves the type of its error.
 //!
 //! INTERPRETING.md asks for the name of the error's constructor. Most shells print the property `name` instead, and print
-//! `throw "TypeError: no"` just like a real TypeError. On these, the harness adds a *seal* to the name of the expected error,
+//! `throw "TypeError: no"` just like a real TypeError. On these, the harness puts a *seal* before the name of the expected error,
 //! and only a sealed name passes. A test whose error can be proved in neither way is skipped.
 
 use std::sync::LazyLock;
@@ -25,11 +25,14 @@ const NATIVE_ERRORS: [&str; 9] = [
     "URIError",
 ];
 
-/// Finds code that gets past a seal. Another realm has errors without it, a subclass inherits it, and whoever catches an
-/// error or turns it into a text can copy it.
+/// Finds, in the group `handles`, each word by which a test can get hold of an error. It could then copy the seal to a text or
+/// a subclass, or be surprised by it. The alternatives before that group skip what is harmless.
 #[expect(clippy::expect_used, reason = "a test uses the pattern")]
-static BYPASS: LazyLock<Regex> = LazyLock::new(|| {
-    let pattern = r"createRealm|extends\s+\w*Error|catch\s*[({]|\.then\(|String\(";
+static HANDLING: LazyLock<Regex> = LazyLock::new(|| {
+    let pattern = r#"(?x)
+        /\* (?s-u:.)*? \*/ | // [^\r\n\u2028\u2029]*                                  # a comment
+        | throw \s+ new \s+ \w*Error \( (?: "[^"\n]*" | '[^'\n]*' | [^()"'] )* \) \s* [;}] # an error that is thrown at once
+        | (?P<handles> Error | \b (?: catch | then | createRealm ) \b )"#;
     Regex::new(pattern).expect("a constant pattern")
 });
 
@@ -46,14 +49,26 @@ pub enum ErrorType {
 /// Why the output of a test could not prove the type of its error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnprovableError {
-    /// The host has no [`ErrorType`].
-    #[error("the host has no 'error-type', so any thrown text could pass for the expected error")]
-    UnknownErrorType,
-    /// The shell prints names, and no seal can tell this error from another value.
+    /// The host has no [`ErrorType`], so that any thrown text could pass.
     #[error(
-        "the shell prints only the name of an error, which does not prove the type of this one"
+        "the host lacks `error-type` after its `error`; for most shells, the value is \"name\""
     )]
-    Unsealable,
+    NoErrorType,
+    /// The test expects a SyntaxError, and one of the parser could pass.
+    #[error(
+        "the host lacks a pattern `runtime` in [syntax-error], which shows that code was running"
+    )]
+    NoPhase,
+    /// Nothing can apply a seal, because nothing comes before the test.
+    #[error(
+        "a raw test proves the type of its error only after a file `harness`, which the host lacks"
+    )]
+    NoHarness,
+    /// The test defines its error, or handles errors.
+    #[error(
+        "the shell prints only the name of an error, which a test that handles errors could forge"
+    )]
+    Forgeable,
 }
 
 /// A change to the name of one type of error.
@@ -72,23 +87,28 @@ impl Seal {
             .map(Self)
     }
 
-    /// Returns whether a seal would say nothing about the error of the test with this source.
+    /// Returns whether a seal would say nothing about the error of the test with this source. A seal holds only if the test
+    /// catches nothing, stays in its realm, and mentions errors only to throw a new one.
     pub fn is_bypassed_by(source: &[u8]) -> bool {
-        BYPASS.is_match(source)
+        let mut found = HANDLING.captures_iter(source);
+        found.any(|groups| groups.name("handles").is_some())
     }
 
     /// Returns the code that applies the seal. It must be in one program with the harness.
     pub fn code(self) -> String {
         let Self(kind) = self;
-        if kind != OWN_ERROR {
-            return format!(";{kind}.prototype.name = \"{kind}{SEAL}\";");
+        let name = format!("\"{SEAL}{kind}\"");
+        if kind == OWN_ERROR {
+            // The harness makes plain objects, whose names many shells do not print. This later declaration replaces the
+            // harness's own before any code runs.
+            format!(
+                ";function {kind}(message) {{ var error = new Error(message); error.name = {name}; \
+                 error.constructor = {kind}; return error; }}"
+            )
+        } else {
+            // An old engine may lack the type.
+            format!(";if (typeof {kind} === \"function\") {kind}.prototype.name = {name};")
         }
-        // The harness makes plain objects, whose names many shells do not print. This later declaration replaces the
-        // harness's own before any code runs, so that it gets `Test262Error.thrower` too.
-        format!(
-            ";function {kind}(message) {{ var error = new Error(message); error.name = \"{kind}{SEAL}\"; \
-             error.constructor = {kind}; return error; }}"
-        )
     }
 }
 
@@ -111,11 +131,22 @@ mod tests {
             "class Other extends TypeError {}",
             "try { null.x; } catch (error) { throw '' + error; }",
             "await failing.then(null, (error) => { throw error.name; });",
-            "throw String(new TypeError());",
+            "throw new TypeError('x') + '';",
+            "throw new TypeError('x').toString();",
+            "// a comment ends\rprint(new TypeError()); throw 1;",
         ] {
             assert!(Seal::is_bypassed_by(code.as_bytes()), "{code}");
         }
-        let prose = b"<!-- the comment extends to these characters, and nobody may catch it";
-        assert!(!Seal::is_bypassed_by(prose));
+    }
+
+    #[test]
+    fn comments_and_plain_throws_leave_a_seal_intact() {
+        for code in [
+            "/*---\ntype: TypeError\n---*/ null.x; // then nobody may catch the TypeError",
+            "if (x) { throw new Test262Error('no TypeError (yet)' + x) }",
+            "throw new EvalError();",
+        ] {
+            assert!(!Seal::is_bypassed_by(code.as_bytes()), "{code}");
+        }
     }
 }

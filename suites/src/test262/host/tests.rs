@@ -245,9 +245,9 @@ fn errors_and_their_phases_are_read_from_what_shells_print() {
 }
 
 #[test]
-fn a_report_without_any_sign_of_its_phase_fits_each() {
+fn a_report_without_any_sign_of_its_phase_fits_the_early_phases() {
     for (host, stderr) in [
-        ("qjs", "SyntaxError: redeclaration of 'undefined'\n\n"),
+        ("qjs", "SyntaxError: unexpected end of regexp\n\n"),
         (
             "jsc",
             "Exception: SyntaxError: a message of a later version\n",
@@ -257,8 +257,15 @@ fn a_report_without_any_sign_of_its_phase_fits_each() {
             "/t/e.js:SyntaxError: local binding for export 'x' not found\n",
         ),
     ] {
-        assert_eq!(accepted(host, SYNTAX, stderr), PHASES, "{host}");
+        let early = [Phase::Parse, Phase::Resolution];
+        assert_eq!(accepted(host, SYNTAX, stderr), early, "{host}");
     }
+}
+
+#[test]
+fn a_global_that_qjs_cannot_declare_is_an_error_at_run_time() {
+    let stderr = "SyntaxError: redeclaration of 'undefined'\n\n";
+    assert_eq!(accepted("qjs", SYNTAX, stderr), [Phase::Runtime]);
 }
 
 #[test]
