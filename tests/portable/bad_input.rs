@@ -199,7 +199,7 @@ fn a_report_that_another_program_has_locked_is_an_error_before_any_test_runs() {
     let mut exclusively = File::options();
     exclusively.read(true).share_mode(0);
     let _holder = exclusively.open(tree.path("r.json")).unwrap();
-    tree.run(&["--json-report=r.json"]).says(2, &["r.json"]);
+    tree.run(&["--json-report=r.json"]).says(5, &["r.json"]);
     assert!(!tree.path("ran").exists());
 }
 

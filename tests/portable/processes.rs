@@ -23,9 +23,9 @@ fn only_some_exit_codes_are_crashes_and_all_are_shown_unsigned() {
     for (code, outcome, shown) in [
         ("0xC0000005", "CRASH  ", "3221225477 [C0000005]"),
         ("0x80000003", "CRASH  ", "2147483651 [80000003]"),
-        ("0xC0000409", "got FAIL", "3221226505 [C0000409]"),
-        ("-1", "got FAIL", "4294967295 [FFFFFFFF]"),
-        ("3", "got FAIL", "exit code 3"),
+        ("0xC0000409", "FAIL  ", "3221226505 [C0000409]"),
+        ("-1", "FAIL  ", "4294967295 [FFFFFFFF]"),
+        ("3", "FAIL  ", "exit code 3"),
     ] {
         let tree = Tree::v8(&[("a", &format!("exit {code}"))]);
         tree.run(&[]).says(1, &[outcome, shown]);
