@@ -55,7 +55,8 @@ impl WptTree {
             let tree = Test262Tree::read(options, false)?;
             (Arc::clone(tree.facts()), Some(tree))
         } else {
-            let run = test262::facts(options, test262::TIMEOUT_OF_OTHERS)?;
+            let mut run = test262::facts(options, test262::TIMEOUT_OF_OTHERS)?;
+            run.version = "Web Platform Tests".into();
             (Arc::new(run), None)
         };
         Ok(Self {
