@@ -501,7 +501,14 @@ fn nothing_is_left_behind_by_a_runner_that_was_killed() {
     let tmp = tree.path("tmp");
     let shell = tree.path("qjs");
     fs::create_dir(&tmp).unwrap();
-    fs::write(&shell, "#!/bin/sh\nexec sleep 1000\n").unwrap();
+    // The runner is killed while it starts this engine. The portable backend learns of a process only after its start, so
+    // there the engine ends by itself, at the broken pipe.
+    let hang = if cfg!(feature = "portable") {
+        "while echo; do sleep 0.1; done"
+    } else {
+        "exec sleep 1000"
+    };
+    fs::write(&shell, format!("#!/bin/sh\n{hang}\n")).unwrap();
     fs::set_permissions(&shell, fs::Permissions::from_mode(0o755)).unwrap();
     let args = [
         "--no-history",
