@@ -104,7 +104,7 @@ const RENAMED_ERROR: HostCheck = fails(
 );
 /// The checks which show that a host's `error-type` is right.
 pub const OF_ERROR_TYPE: [HostCheck; 4] = [OWN_ERROR, ENGINE_ERROR, THROWN_TEXT, RENAMED_ERROR];
-/// Stands for those checks on a host without that key.
+/// What is shown instead of [`OF_ERROR_TYPE`] for a host without `error-type`.
 pub const NO_ERROR_TYPE: HostCheck = passes("tests that expect an error at run time", "", "");
 pub const REJECTION: HostCheck = passes(
     "a test passes despite an unhandled promise rejection",

@@ -1,8 +1,8 @@
 //! How a negative test of the phase `runtime` proves the type of its error.
 //!
 //! INTERPRETING.md asks for the name of the error's constructor. Most shells print the property `name` instead, and print
-//! `throw "TypeError: no"` just like a real TypeError. On these, the harness puts a *seal* before the name of the expected error,
-//! and only a sealed name passes. A test whose error can be proved in neither way is skipped.
+//! `throw "TypeError: no"` just like a real TypeError. On such shells, the harness puts a *seal* before the name of the
+//! expected error, and only a sealed name passes. A test whose error can be proved in neither way is skipped.
 
 use std::sync::LazyLock;
 
@@ -25,8 +25,8 @@ const NATIVE_ERRORS: [&str; 9] = [
     "URIError",
 ];
 
-/// Finds, in the group `handles`, each word by which a test can get hold of an error. It could then copy the seal to a text or
-/// a subclass, or be surprised by it. The alternatives before that group skip what is harmless.
+/// Finds, in the group `handles`, each word by which a test can get hold of an error. Such a test could copy the seal to a
+/// text or a subclass, or fail because of the changed name. The alternatives before that group skip what is harmless.
 #[expect(clippy::expect_used, reason = "a test uses the pattern")]
 static HANDLING: LazyLock<Regex> = LazyLock::new(|| {
     let pattern = r#"(?x)
@@ -94,7 +94,7 @@ impl Seal {
         found.any(|groups| groups.name("handles").is_some())
     }
 
-    /// Returns the code that applies the seal. It must be in one program with the harness.
+    /// Returns the code that applies the seal, and that must be in one program with the harness.
     pub fn code(self) -> String {
         let Self(kind) = self;
         let name = format!("\"{SEAL}{kind}\"");
