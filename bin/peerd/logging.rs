@@ -15,7 +15,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use flotilla_messages::untrusted_text;
 use flotilla_os::files::is_same_file;
@@ -294,10 +294,7 @@ fn in_one_order(outputs: fern::Dispatch) -> fern::Dispatch {
     fern::Dispatch::new()
         .level(level)
         .chain(fern::Output::call(move |record| {
-            outputs
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .log(record);
+            flotilla_os::lock(&outputs).log(record);
         }))
 }
 

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use flotilla_messages::{
     Captured, Cases, Event, EventKind, OutputViewer, PrintedTo, Reporter, RunStatus, TestName,
@@ -77,10 +77,7 @@ impl PassOn {
             } else {
                 stderr
             };
-            stream
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .pass(bytes)
+            flotilla_os::lock(stream).pass(bytes)
         });
         let bytes = broken.as_deref().unwrap_or(bytes);
         // The reader may be gone. The run continues, as without this option.
