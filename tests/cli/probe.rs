@@ -67,6 +67,11 @@ fn a_value_that_only_reads_like_the_expected_error_does_not_pass_on_a_probed_she
         ("TypeError", "class E extends TypeError {} throw new E();"),
         ("TypeError", "try { null.x; } catch (e) { throw '' + e; }"),
         ("OwnError", "null.x;"),
+        ("TypeError", "throw 'TypeError: x';"),
+        (
+            "TypeError",
+            "var error = new RangeError('x'); error.name = 'TypeError'; throw error;",
+        ),
     ] {
         says(&run(kind, code), 2, &["could forge"]);
     }

@@ -26,13 +26,14 @@ const NATIVE_ERRORS: [&str; 9] = [
 ];
 
 /// Finds, in the group `handles`, each word by which a test can get hold of an error. Such a test could copy the seal to a
-/// text or a subclass, or fail because of the changed name. The alternatives before that group skip what is harmless.
+/// text or a subclass, or fail because of the changed name. The other alternatives skip what is harmless.
 #[expect(clippy::expect_used, reason = "a test uses the pattern")]
 static HANDLING: LazyLock<Regex> = LazyLock::new(|| {
     let pattern = r#"(?x)
         /\* (?s-u:.)*? \*/ | // [^\r\n\u2028\u2029]*                                  # a comment
         | throw \s+ new \s+ \w*Error \( (?: "[^"\n]*" | '[^'\n]*' | [^()"'] )* \) \s* [;}] # an error that is thrown at once
-        | (?P<handles> Error | \b (?: catch | then | createRealm ) \b )"#;
+        | (?P<handles> (?: "[^"\n]*? | '[^'\n]*? )? (?: Error | \b (?: catch | then | createRealm | import ) \b ) )
+        | "[^"\n]*" | '[^'\n]*'                                                       # a string, in which no comment begins"#;
     Regex::new(pattern).expect("a constant pattern")
 });
 
@@ -64,9 +65,9 @@ pub enum UnprovableError {
         "a raw test proves the type of its error only after a file `harness`, which the host lacks"
     )]
     NoHarness,
-    /// The test defines its error, or handles errors.
+    /// The test defines its error, handles errors, or imports code that may do so.
     #[error(
-        "the shell prints only the name of an error, which a test that handles errors could forge"
+        "the shell prints only the name of an error, which a test that handles errors or imports code could forge"
     )]
     Forgeable,
 }
@@ -88,7 +89,7 @@ impl Seal {
     }
 
     /// Returns whether a seal would say nothing about the error of the test with this source. A seal holds only if the test
-    /// catches nothing, stays in its realm, and mentions errors only to throw a new one.
+    /// catches and imports nothing, stays in its realm, and mentions errors only to throw a new one.
     pub fn is_bypassed_by(source: &[u8]) -> bool {
         let mut found = HANDLING.captures_iter(source);
         found.any(|groups| groups.name("handles").is_some())
@@ -133,6 +134,8 @@ mod tests {
             "await failing.then(null, (error) => { throw error.name; });",
             "throw new TypeError('x') + '';",
             "throw new TypeError('x').toString();",
+            "var url = 'http://x'; throw '' + new TypeError();",
+            "import './forges_FIXTURE.js';",
             "// a comment ends\rprint(new TypeError()); throw 1;",
         ] {
             assert!(Seal::is_bypassed_by(code.as_bytes()), "{code}");
