@@ -62,7 +62,11 @@ fn a_rebuilt_file_travels_as_a_difference_unless_its_base_is_damaged_or_gone() {
     let flip: fn(PathBuf) = |file| {
         let mut bytes = fs::read(&file).unwrap();
         bytes[SIZE / 3] ^= 1;
-        fs::write(file, bytes).unwrap();
+        // The store's files are read-only, and only root may write to those.
+        let permissions = fs::metadata(&file).unwrap().permissions();
+        fs::remove_file(&file).unwrap();
+        fs::write(&file, bytes).unwrap();
+        fs::set_permissions(file, permissions).unwrap();
     };
     for dir in ["store/0/blobs", "cache/flotilla/bases"] {
         for harm in [flip, |file| fs::remove_file(file).unwrap()] {
