@@ -1,5 +1,5 @@
 //! The processes that `runner` and `peerd` start from their own binary: the built-in shell, the reaper, the job process, the
-//! preparation of a test, and the wrapper of an action.
+//! init process of the sandbox, the preparation of a test, and the wrapper of an action.
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -17,6 +17,8 @@ pub fn run(words: &[OsString]) -> Option<ExitCode> {
         )),
         #[cfg(target_os = "linux")]
         helper_commands::JOB_PROCESS => Some(flotilla_sandbox::job_process::main(rest)),
+        #[cfg(target_os = "linux")]
+        helper_commands::SANDBOX_INIT => Some(flotilla_sandbox::outer::init()),
         preparation::OPTION => Some(preparation::main(rest)),
         #[cfg(all(feature = "remote", target_os = "linux"))]
         flotilla_remote::wrapper::OPTION => Some(flotilla_remote::wrapper::main(rest)),

@@ -5,7 +5,6 @@
 //! declare their [options](mod@options) in the same way, and both can start themselves as a helper process, such as the
 //! built-in shell.
 
-#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 #![cfg_attr(
     not(target_os = "linux"),
     allow(

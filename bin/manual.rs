@@ -9,31 +9,27 @@ use clap_complete::Shell;
 use clap_complete::env::{self, CompleteEnv, EnvCompleter, Shells};
 use clap_mangen::roff::{Roff, roman};
 use flotilla_messages::wire::SUPPORTED_VERSIONS;
-use flotilla_os::{ReadRoot, WriteRoot};
+use flotilla_os::{PathExt, ReadRoot};
 
 /// Where manual pages go unless the user says otherwise.
 const DEFAULT_DIR: &str = "man1";
 
-options! {
-    /// Prints completions for a shell.
-    #[derive(Debug, Args)]
-    pub struct CompletionsArgs {
-        /// The shell [default: that of SHELL]. Save the output where it looks for completions: bash in
-        /// ~/.local/share/bash-completion/completions/NAME, zsh in a file _NAME in a directory of fpath, fish in
-        /// ~/.config/fish/completions/NAME.fish.
-        [harmless] #[arg(value_name = "SHELL")]
-pub shell: Option<Shell>,
-    }
+/// Prints completions for a shell.
+#[derive(Debug, Args)]
+pub struct CompletionsArgs {
+    /// The shell [default: that of SHELL]. Save the output where it looks for completions: bash in
+    /// ~/.local/share/bash-completion/completions/NAME, zsh in a file _NAME in a directory of fpath, fish in
+    /// ~/.config/fish/completions/NAME.fish.
+    #[arg(value_name = "SHELL")]
+    pub shell: Option<Shell>,
 }
 
-options! {
-    /// Writes manual pages to a directory.
-    #[derive(Debug, Args)]
-    pub struct ManArgs {
-        /// Where to write the pages, such as ~/.local/share/man/man1. Created if it does not exist.
-        [path] #[arg(value_name = "DIR", default_value = DEFAULT_DIR)]
-        pub dir: PathBuf,
-    }
+/// Writes manual pages to a directory.
+#[derive(Debug, Args)]
+pub struct ManArgs {
+    /// Where to write the pages, such as ~/.local/share/man/man1. Created if it does not exist.
+    #[arg(value_name = "DIR", default_value = DEFAULT_DIR)]
+    pub dir: PathBuf,
 }
 
 /// Returns the version with the commit (of release builds from a checkout) and the supported protocol versions:
@@ -145,10 +141,6 @@ pub struct PagesError {
 ///
 /// # Errors
 /// The directory or a page cannot be written.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "the directory is a temporary one of this program"
-)]
 pub fn write_pages(
     command: Command,
     sections: &[(&str, &str)],
@@ -167,11 +159,12 @@ pub fn write_pages(
         // The generator would write through links in the place of its pages.
         let generated = tempfile::tempdir()?;
         clap_mangen::generate_to(command, generated.path())?;
-        let generated = ReadRoot::unconfined(generated.path());
-        // The current directory may be a stranger's tree, which has brought its links.
-        ReadRoot::confined(Path::new("."), [])?.check_named(dir)?;
-        flotilla_os::create_dirs(dir)?;
-        let pages = WriteRoot::open(dir)?;
+        let generated = ReadRoot::new(generated.path());
+        // This never runs in the sandbox, but the current directory may be a stranger's checkout.
+        let here = ReadRoot::new(Path::new(".").real_path()?).without_writes_through_links();
+        let destination = here.directory_destination(dir);
+        destination.check()?;
+        let pages = destination.create_directory()?;
         for entry in generated.list("")? {
             let file = PathBuf::from(entry?.file_name());
             let mut page = generated.text(&file).unwrap_or_default();

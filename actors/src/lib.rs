@@ -7,8 +7,6 @@
 //! [`PeerSource`](flotilla_scheduler::peers::PeerSource), and the sandbox only as a
 //! [`Sandbox`](flotilla_execution::sandbox::Sandbox). The caller puts either into the [`RunOptions`].
 
-#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
-
 mod drive;
 mod local;
 mod options;

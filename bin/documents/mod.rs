@@ -6,15 +6,12 @@
 mod compatibility;
 mod reference;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use clap::{Command, CommandFactory};
 use insta::assert_snapshot;
 use serde_json::Value;
 
-use crate::manual::{CompletionsArgs, ManArgs};
-use crate::options::{Class, Declares, Item, all};
 use crate::{peerd, runner};
 
 /// Fails unless the file's text is what `wanted` makes of it; with `UPDATE_DOCUMENTS`, writes that text instead.
@@ -30,137 +27,6 @@ fn agrees(file: &str, wanted: impl Fn(&str) -> String) {
         text, wanted,
         "{file} is not what the code says: UPDATE_DOCUMENTS=1 cargo test -p flotilla documents"
     );
-}
-
-/// Each command: its name, its declared options, and its clap command.
-fn commands() -> Vec<(&'static str, Vec<&'static [Item]>, Command)> {
-    vec![
-        (
-            "runner",
-            vec![runner::args::Args::OPTIONS],
-            runner::args::Args::command(),
-        ),
-        (
-            "runner history",
-            vec![runner::commands::history::HistoryCommand::OPTIONS],
-            runner::commands::history::HistoryCommand::command(),
-        ),
-        (
-            "runner init",
-            vec![runner::commands::init::InitCommand::OPTIONS],
-            runner::commands::init::command(),
-        ),
-        (
-            "runner host",
-            runner::commands::host::DECLARED.to_vec(),
-            runner::commands::host::command(),
-        ),
-        (
-            "runner why",
-            vec![runner::commands::why::WhyCommand::OPTIONS],
-            runner::commands::why::WhyCommand::command(),
-        ),
-        (
-            "runner worker",
-            vec![runner::commands::worker::WorkerCommand::OPTIONS],
-            runner::commands::worker::WorkerCommand::command(),
-        ),
-        (
-            "runner runs",
-            runner::commands::runs::DECLARED.to_vec(),
-            runner::commands::runs::command(),
-        ),
-        (
-            "runner diff",
-            vec![runner::commands::diff::Diff::OPTIONS],
-            runner::commands::diff::Diff::command(),
-        ),
-        (
-            "peerd",
-            vec![
-                peerd::cli::PeerdCli::OPTIONS,
-                peerd::cli::RunArgs::OPTIONS,
-                peerd::cli::LogArgs::OPTIONS,
-                peerd::cli::RestartArgs::OPTIONS,
-                peerd::cli::DrainArgs::OPTIONS,
-                peerd::cli::PairArgs::OPTIONS,
-                peerd::cli::ApproveArgs::OPTIONS,
-                peerd::cli::RevokeArgs::OPTIONS,
-                peerd::cli::PeersArgs::OPTIONS,
-                peerd::cli::StatusArgs::OPTIONS,
-                peerd::cli::WebArgs::OPTIONS,
-                CompletionsArgs::OPTIONS,
-                ManArgs::OPTIONS,
-            ],
-            peerd::cli::PeerdCli::command(),
-        ),
-    ]
-}
-
-/// The ids of the options of a command and its subcommands.
-fn ids(command: &Command) -> BTreeSet<String> {
-    let own = command.get_arguments().map(|arg| arg.get_id().to_string());
-    own.chain(command.get_subcommands().flat_map(ids)).collect()
-}
-
-#[test]
-fn every_option_of_every_command_was_declared_with_a_class() {
-    for (name, declared, command) in commands() {
-        let declared = declared
-            .iter()
-            .flat_map(|items| all(items))
-            .filter(|option| !option.rule.key_only);
-        let declared: BTreeSet<String> = declared.map(|option| option.field.to_owned()).collect();
-        // An option without effect, whose id is its spelling, can do no harm.
-        let mut ids = ids(&command);
-        ids.retain(|id| !id.starts_with('-'));
-        assert_eq!(ids, declared, "{name}");
-    }
-}
-
-#[test]
-fn options_have_the_class_of_the_worst_that_they_can_do() {
-    let of_commands = commands().into_iter().map(|(name, items, _)| (name, items));
-    let mut classes: BTreeMap<(&str, &str), Class> = BTreeMap::new();
-    for (name, items) in of_commands.chain([("peerd.toml", vec![peerd::config::Work::OPTIONS])]) {
-        let options = items.into_iter().flat_map(all);
-        classes.extend(options.map(|option| ((name, option.field), option.class)));
-    }
-    for (class, command, fields) in [
-        // The programs that run, directly or through a directory ...
-        (
-            Class::Program,
-            "runner",
-            "shell shell_dir host command_prefix valgrind root test_root",
-        ),
-        (
-            Class::Program,
-            "runner",
-            "outdir arch mode arch_and_mode gn buildbot",
-        ),
-        // ... and their arguments, environment and permissions, directly or through a file.
-        (
-            Class::Program,
-            "runner",
-            "extra_flags skip_list gtest expectations sancov_dir profile",
-        ),
-        (Class::Program, "peerd", "set home allow_root"),
-        (Class::Program, "peerd.toml", "env"),
-        (Class::Secret, "runner", "env inputs launch remote"),
-        (Class::Network, "runner", "peer network no_network home"),
-        (Class::Network, "peerd", "key"),
-        (Class::Network, "peerd.toml", "address"),
-        (Class::Path, "runner", "junit test262"),
-        (Class::Harmless, "runner", "timeout"),
-    ] {
-        for field in fields.split(' ') {
-            assert_eq!(
-                classes.get(&(command, field)),
-                Some(&class),
-                "{command}: {field}"
-            );
-        }
-    }
 }
 
 /// As [`agrees`], for the part of a file between `<!-- MARK -->` and `<!-- /MARK -->`.

@@ -118,10 +118,6 @@ pub fn environment(
 ///
 /// # Errors
 /// [`ConfigError::Read`], and [`ConfigError::Content`] with the line and column of what `T` does not accept.
-#[allow(
-    clippy::disallowed_methods,
-    reason = "the user names this file, which may be a pipe or a device"
-)]
 pub fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<(T, Table)>, ConfigError> {
     let text = match std::fs::read_to_string(path) {
         Ok(text) => text,

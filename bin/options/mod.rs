@@ -1,7 +1,7 @@
 //! How the options of both programs are declared, and how their values are merged.
 //!
-//! An option is declared once, by [`options!`](crate::options!): its help, its class, whether a file may hold it, and
-//! how a value is merged with that of the layer below. Everything else follows from that: `--help` (through clap), the
+//! An option that a file can set is declared once, by [`options!`](crate::options!): its help, which files may set it,
+//! and how a value is merged with that of the layer below. Everything else follows from that: `--help` (through clap), the
 //! keys of `runner.toml` and `peerd.toml` with their JSON schemas, the names of environment variables, the README's table.
 //!
 //! ```text
@@ -15,26 +15,7 @@ pub mod paths;
 pub use key::{Entries, Section, SettingError, SettingKey, hint_for, upper};
 pub use layers::{ConfigError, Layer, environment, lay, parse, read};
 
-/// The harm that an option's value can do if someone other than the user chose it. It decides what a `runner.toml`
-/// that comes with a checkout may set. An option that fits several classes has the most harmful one:
-/// `--outdir` is a directory, but its programs run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Class {
-    /// Selects tests or variants, repeats them, adds flags that the runner or the tree defines, or changes what is
-    /// shown; nothing outside the run depends on it.
-    Harmless,
-    /// Names a file or directory that is read or written.
-    Path,
-    /// Names a program or a directory where programs are found, or sets arguments, environment variables or permissions
-    /// that programs run with. Also names a file that can do this, such as a list of expectations with flags.
-    Program,
-    /// Chooses the machines that this one connects to or trusts.
-    Network,
-    /// Lets other machines see something private: a variable, or a file.
-    Secret,
-}
-
-/// How a value is merged with the value of the layer below.
+/// Where an option may be set, and how its value is merged with that of the layer below.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rule {
     /// A list is appended to the one below instead of replacing it.
@@ -43,6 +24,12 @@ pub struct Rule {
     pub table: bool,
     /// The command line does not have it, only files and variables.
     pub key_only: bool,
+    /// It is a path, which a checkout's `runner.toml` must keep below the root.
+    pub path: bool,
+    /// It shows something private to other machines, so a checkout's `runner.toml` must have mode 0600 to set it.
+    pub secret: bool,
+    /// A checkout's `runner.toml` cannot set it.
+    pub user_only: bool,
     /// Setting this option unsets these keys in the layers below.
     pub clears: &'static [&'static str],
 }
@@ -53,6 +40,9 @@ impl Rule {
         append: false,
         table: false,
         key_only: false,
+        path: false,
+        secret: false,
+        user_only: false,
         clears: &[],
     };
 }
@@ -62,9 +52,7 @@ impl Rule {
 pub struct Declared {
     /// The option's field, which is also clap's id: `test_root`.
     pub field: &'static str,
-    /// The harm that its value can do.
-    pub class: Class,
-    /// How its values are merged.
+    /// Where it may be set, and how its values are merged.
     pub rule: Rule,
     /// The option's help, as shown by `--help`, the JSON schema and the documents.
     pub help: &'static str,
@@ -101,10 +89,9 @@ pub fn all(items: &[Item]) -> Vec<Declared> {
     options.collect()
 }
 
-/// Declares a struct of options, one field for each. The doc comment of a field is the option's help. The brackets hold
-/// its class (`harmless`, `path`, `program`, `network`, `secret`; see [`Class`](crate::options::Class)), then, where
-/// needed, `append`, `table` or `key_only`, and `clears "key" ...` (see [`Rule`](crate::options::Rule)). In place of a class,
-/// `group` marks a nested struct of options and `none` a field that is not an option.
+/// Declares a struct of options, one field for each. The doc comment of a field is the option's help. Brackets after the type
+/// contain the flags of its [`Rule`](crate::options::Rule), or `clears "key" ...`. Instead, `group` marks a nested struct of
+/// options, and `none` a field that is not an option.
 ///
 /// The struct implements [`Declares`](crate::options::Declares). Derives and other attributes are passed on.
 ///
@@ -115,46 +102,29 @@ pub fn all(items: &[Item]) -> Vec<Declared> {
 ///     /// How it runs.
 ///     struct Running {
 ///         /// How many at once.
-///         [harmless] jobs: Option<u32>,
+///         jobs: Option<u32>,
 ///         /// Its flags.
-///         [program, append] flags: Vec<String>,
+///         flags: Vec<String> [append],
 ///     }
 /// }
 /// assert_eq!(flotilla::options::all(Running::OPTIONS)[0].key(), "jobs");
-/// ```
-///
-/// An option without a class does not compile:
-///
-/// ```compile_fail
-/// flotilla::options! {
-///     /// How it runs.
-///     struct Running {
-///         /// How many at once.
-///         jobs: Option<u32>,
-///     }
-/// }
 /// ```
 #[macro_export]
 macro_rules! options {
     (
         $(#[$meta:meta])*
         $vis:vis struct $name:ident {
-            $(
-                $(#[doc = $doc:literal])*
-                [$class:ident $(, $($rule:tt)+)?]
-                $(#[$attr:meta])*
-                $fvis:vis $field:ident : $ty:ty
-            ),* $(,)?
+            $( $(#[$($attr:tt)*])* $fvis:vis $field:ident : $ty:ty $([$($rule:tt)+])? ),* $(,)?
         }
     ) => {
         $(#[$meta])*
         $vis struct $name {
-            $( $(#[doc = $doc])* $(#[$attr])* $fvis $field: $ty, )*
+            $( $(#[$($attr)*])* $fvis $field: $ty, )*
         }
 
         impl $crate::options::Declares for $name {
             const OPTIONS: &'static [$crate::options::Item] = &[
-                $( $crate::declared!($class $field $ty, concat!($($doc, "\n"),*), $($($rule)+)?) ),*
+                $( $crate::declared!([$($($rule)+)?] $field $ty, $([$($attr)*])*) ),*
             ];
         }
     };
@@ -164,26 +134,19 @@ macro_rules! options {
 #[doc(hidden)]
 #[macro_export]
 macro_rules! declared {
-    (group $field:ident $ty:ty, $help:expr, ) => { $crate::options::Item::Group(<$ty as $crate::options::Declares>::OPTIONS) };
-    (none $field:ident $ty:ty, $help:expr, ) => { $crate::options::Item::Group(&[]) };
-    (harmless $($rest:tt)*) => { $crate::declared!(@ Harmless $($rest)*) };
-    (path $($rest:tt)*) => { $crate::declared!(@ Path $($rest)*) };
-    (program $($rest:tt)*) => { $crate::declared!(@ Program $($rest)*) };
-    (network $($rest:tt)*) => { $crate::declared!(@ Network $($rest)*) };
-    (secret $($rest:tt)*) => { $crate::declared!(@ Secret $($rest)*) };
-    (@ $class:ident $field:ident $ty:ty, $help:expr, $($rule:tt)*) => {
+    ([group] $field:ident $ty:ty, $($attr:tt)*) => { $crate::options::Item::Group(<$ty as $crate::options::Declares>::OPTIONS) };
+    ([none] $($rest:tt)*) => { $crate::options::Item::Group(&[]) };
+    ([$($rule:tt)*] $field:ident $ty:ty, $($attr:tt)*) => {
         $crate::options::Item::Option($crate::options::Declared {
             field: stringify!($field),
-            class: $crate::options::Class::$class,
             rule: $crate::declared!(@rule $($rule)*),
-            help: $help,
+            help: concat!($($crate::declared!(@doc $attr)),*),
         })
     };
-    (@rule) => { $crate::options::Rule::REPLACE };
-    (@rule append) => { $crate::options::Rule { append: true, ..$crate::options::Rule::REPLACE } };
-    (@rule table) => { $crate::options::Rule { table: true, key_only: true, ..$crate::options::Rule::REPLACE } };
-    (@rule key_only) => { $crate::options::Rule { key_only: true, ..$crate::options::Rule::REPLACE } };
+    (@doc [doc = $line:literal]) => { concat!($line, "\n") };
+    (@doc $other:tt) => { "" };
     (@rule clears $($key:literal)+) => { $crate::options::Rule { clears: &[$($key),+], ..$crate::options::Rule::REPLACE } };
+    (@rule $($flag:ident)*) => { $crate::options::Rule { $($flag: true,)* ..$crate::options::Rule::REPLACE } };
 }
 
 /// Names options by their fields, which the compiler checks, and gives their ids in clap:
@@ -207,7 +170,7 @@ mod tests {
         /// A part.
         struct Part {
             /// Where.
-            [path] place: Option<String>,
+            place: Option<String> [path],
         }
     }
 
@@ -217,10 +180,10 @@ mod tests {
             /// Which.
             ///
             /// More about it.
-            [harmless, clears "not-these" "all"] these: bool,
+            these: bool [clears "not-these" "all"],
             /// Words.
-            [program, append] some_words: Vec<String>,
-            [group] part: Part,
+            some_words: Vec<String> [append],
+            part: Part [group],
         }
     }
 
@@ -233,16 +196,9 @@ mod tests {
         };
         assert!(whole.these && whole.some_words.is_empty() && whole.part.place.is_none());
         let options = all(Whole::OPTIONS);
-        let known: Vec<_> = options
-            .iter()
-            .map(|option| (option.key(), option.class))
-            .collect();
-        let expected = [
-            ("these", Class::Harmless),
-            ("some-words", Class::Program),
-            ("place", Class::Path),
-        ];
-        assert_eq!(known, expected.map(|(key, class)| (key.to_owned(), class)));
+        let keys: Vec<_> = options.iter().map(Declared::key).collect();
+        assert_eq!(keys, ["these", "some-words", "place"]);
+        assert!(options[2].rule.path && !options[1].rule.path);
         assert_eq!(options[0].help, " Which.\n\n More about it.\n");
         assert_eq!(options[0].rule.clears, ["not-these", "all"]);
         assert!(options[1].rule.append && !options[0].rule.append);

@@ -8,28 +8,26 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use crate::manual::{self, CompletionsArgs, ManArgs};
 use crate::peerd::config::{self, Set};
 
-options! {
-    /// Flotilla's daemon: runs tests for other machines that this one trusts.
-    #[derive(Debug, Parser)]
-    #[command(
-        name = "peerd",
-        version = manual::version(),
-        max_term_width = 80,
-        after_help = "To pair machines, run on each of them:\n  \
-                      peerd start\n  \
-                      peerd pair\n\n\
-                      Settings are read from peerd.toml in the home directory; `peerd start` creates it, with comments.\n\
-                      Exit codes: 0 success, 1 failure, 2 bad option or unknown command."
-    )]
-    pub struct PeerdCli {
-        /// Directory for identity, trust and settings [default: FLOTILLA_HOME, or flotilla in the user's data directory].
-        [program] #[arg(long, value_name = "DIR", global = true)]
-        pub home: Option<PathBuf>,
+/// Flotilla's daemon: runs tests for other machines that this one trusts.
+#[derive(Debug, Parser)]
+#[command(
+    name = "peerd",
+    version = manual::version(),
+    max_term_width = 80,
+    after_help = "To pair machines, run on each of them:\n  \
+                  peerd start\n  \
+                  peerd pair\n\n\
+                  Settings are read from peerd.toml in the home directory; `peerd start` creates it, with comments.\n\
+                  Exit codes: 0 success, 1 failure, 2 bad option or unknown command."
+)]
+pub struct PeerdCli {
+    /// Directory for identity, trust and settings [default: FLOTILLA_HOME, or flotilla in the user's data directory].
+    #[arg(long, value_name = "DIR", global = true)]
+    pub home: Option<PathBuf>,
 
-        /// The command to run.
-        [none] #[command(subcommand)]
-        pub command: Command,
-    }
+    /// The command to run.
+    #[command(subcommand)]
+    pub command: Command,
 }
 
 /// The commands.
@@ -79,66 +77,56 @@ pub enum Command {
     Man(ManArgs),
 }
 
-options! {
-    /// The options of a daemon that starts.
-    #[derive(Clone, Debug, Args)]
-    pub struct ServeArgs {
-        /// Override a setting of peerd.toml for this start, such as work.jobs=4. May be repeated.
-        [program, append] #[arg(long, value_name = "SECTION.KEY=VALUE")]
-        pub set: Vec<Set>,
+/// The options of a daemon that starts.
+#[derive(Clone, Debug, Args)]
+pub struct ServeArgs {
+    /// Override a setting of peerd.toml for this start, such as work.jobs=4. May be repeated.
+    #[arg(long, value_name = "SECTION.KEY=VALUE")]
+    pub set: Vec<Set>,
 
-        /// Allow running as root.
-        [program] #[arg(long)]
-        pub allow_root: bool,
-    }
+    /// Allow running as root.
+    #[arg(long)]
+    pub allow_root: bool,
 }
 
-options! {
-    /// `peerd run`.
-    #[derive(Debug, Args)]
-    pub struct RunArgs {
-        /// The daemon's options.
-        [group] #[command(flatten)]
-        pub serve: ServeArgs,
+/// `peerd run`.
+#[derive(Debug, Args)]
+pub struct RunArgs {
+    /// The daemon's options.
+    #[command(flatten)]
+    pub serve: ServeArgs,
 
-        /// Used by `start`: run in a new session, and report when the daemon is ready.
-        [harmless] #[arg(long, hide = true)]
-        pub background: bool,
-    }
+    /// Used by `start`: run in a new session, and report when the daemon is ready.
+    #[arg(long, hide = true)]
+    pub background: bool,
 }
 
-options! {
-    /// The options of a daemon that stops.
-    #[derive(Debug, Args)]
-    pub struct StopArgs {
-        /// Do not wait for running tests (work.drain). Their clients run them again.
-        [harmless] #[arg(long)]
-        pub now: bool,
-    }
+/// The options of a daemon that stops.
+#[derive(Debug, Args)]
+pub struct StopArgs {
+    /// Do not wait for running tests (work.drain). Their clients run them again.
+    #[arg(long)]
+    pub now: bool,
 }
 
-options! {
-    /// `peerd restart`.
-    #[derive(Debug, Args)]
-    pub struct RestartArgs {
-        /// The options of the old daemon.
-        [group] #[command(flatten)]
-        pub stop: StopArgs,
+/// `peerd restart`.
+#[derive(Debug, Args)]
+pub struct RestartArgs {
+    /// The options of the old daemon.
+    #[command(flatten)]
+    pub stop: StopArgs,
 
-        /// The options of the new one.
-        [group] #[command(flatten)]
-        pub serve: ServeArgs,
-    }
+    /// The options of the new one.
+    #[command(flatten)]
+    pub serve: ServeArgs,
 }
 
-options! {
-    /// `peerd drain`.
-    #[derive(Debug, Args)]
-    pub struct DrainArgs {
-        /// Whether to stop taking tests. After a restart, the daemon takes tests again.
-        [harmless] #[arg(value_name = "STATE", default_value = "on")]
-        pub state: DrainState,
-    }
+/// `peerd drain`.
+#[derive(Debug, Args)]
+pub struct DrainArgs {
+    /// Whether to stop taking tests. After a restart, the daemon takes tests again.
+    #[arg(value_name = "STATE", default_value = "on")]
+    pub state: DrainState,
 }
 
 /// The argument of `peerd drain`.
@@ -150,95 +138,81 @@ pub enum DrainState {
     Off,
 }
 
-options! {
-    /// `peerd log`.
-    #[derive(Debug, Args)]
-    pub struct LogArgs {
-        /// Number of lines to show.
-        [harmless] #[arg(short = 'n', long, value_name = "N", default_value_t = 20)]
-        pub lines: usize,
+/// `peerd log`.
+#[derive(Debug, Args)]
+pub struct LogArgs {
+    /// Number of lines to show.
+    #[arg(short = 'n', long, value_name = "N", default_value_t = 20)]
+    pub lines: usize,
 
-        /// Keep printing new lines until Ctrl-C.
-        [harmless] #[arg(short, long)]
-        pub follow: bool,
-    }
+    /// Keep printing new lines until Ctrl-C.
+    #[arg(short, long)]
+    pub follow: bool,
 }
 
-options! {
-    /// `peerd pair`.
-    #[derive(Debug, Args)]
-    pub struct PairArgs {
-        /// Pair only with this machine, given by name, fingerprint or address. Across networks, it must be the address.
-        [network] #[arg(value_name = "HOST")]
-        pub host: Option<String>,
-    }
+/// `peerd pair`.
+#[derive(Debug, Args)]
+pub struct PairArgs {
+    /// Pair only with this machine, given by name, fingerprint or address. Across networks, it must be the address.
+    #[arg(value_name = "HOST")]
+    pub host: Option<String>,
 }
 
-options! {
-    /// `peerd approve`.
-    #[derive(Debug, Args)]
-    pub struct ApproveArgs {
-        /// Fingerprint of a machine that `peerd status` lists, or at least its first 16 digits; or a PEM file with a public key.
-        [network] #[arg(value_name = "FINGERPRINT|FILE")]
-        pub key: PathBuf,
+/// `peerd approve`.
+#[derive(Debug, Args)]
+pub struct ApproveArgs {
+    /// Fingerprint of a machine that `peerd status` lists, or at least its first 16 digits; or a PEM file with a public key.
+    #[arg(value_name = "FINGERPRINT|FILE")]
+    pub key: PathBuf,
 
-        /// Do not ask, even if this machine or a trusted one has revoked the key.
-        [network] #[arg(long)]
-        pub force: bool,
-    }
+    /// Do not ask, even if this machine or a trusted one has revoked the key.
+    #[arg(long)]
+    pub force: bool,
 }
 
-options! {
-    /// `peerd revoke`.
-    #[derive(Debug, Args)]
-    pub struct RevokeArgs {
-        /// Name of a trusted machine as in `peerd status`; or the fingerprint of the key, or a unique prefix of at least 6 digits.
-        [network] #[arg(value_name = "NAME|FINGERPRINT")]
-        pub key: String,
-    }
+/// `peerd revoke`.
+#[derive(Debug, Args)]
+pub struct RevokeArgs {
+    /// Name of a trusted machine as in `peerd status`; or the fingerprint of the key, or a unique prefix of at least 6 digits.
+    #[arg(value_name = "NAME|FINGERPRINT")]
+    pub key: String,
 }
 
-options! {
-    /// `peerd peers`.
-    #[derive(Debug, Args)]
-    pub struct PeersArgs {
-        /// Show all machines that are not trusted, not just 20. Implied by --json.
-        [harmless] #[arg(long)]
-        pub all: bool,
-        /// Print JSON, one object per line.
-        [harmless] #[arg(long)]
-        pub json: bool,
-    }
+/// `peerd peers`.
+#[derive(Debug, Args)]
+pub struct PeersArgs {
+    /// Show all machines that are not trusted, not just 20. Implied by --json.
+    #[arg(long)]
+    pub all: bool,
+    /// Print JSON, one object per line.
+    #[arg(long)]
+    pub json: bool,
 }
 
-options! {
-    /// `peerd status`.
-    #[derive(Debug, Args)]
-    pub struct StatusArgs {
-        /// Print one JSON object.
-        [harmless] #[arg(long)]
-        pub json: bool,
+/// `peerd status`.
+#[derive(Debug, Args)]
+pub struct StatusArgs {
+    /// Print one JSON object.
+    #[arg(long)]
+    pub json: bool,
 
-        /// Repeat every second until Ctrl-C.
-        [harmless] #[arg(long)]
-        pub watch: bool,
+    /// Repeat every second until Ctrl-C.
+    #[arg(long)]
+    pub watch: bool,
 
-        /// Also show ports, links, chains of trust, and refused connections.
-        [harmless] #[arg(short, long)]
-        pub verbose: bool,
-    }
+    /// Also show ports, links, chains of trust, and refused connections.
+    #[arg(short, long)]
+    pub verbose: bool,
 }
 
-options! {
-    /// `peerd web`.
-    #[derive(Debug, Args)]
-    pub struct WebArgs {
-        /// Print the URL without opening it.
-        [harmless] #[arg(long)]
-        pub no_open: bool,
+/// `peerd web`.
+#[derive(Debug, Args)]
+pub struct WebArgs {
+    /// Print the URL without opening it.
+    #[arg(long)]
+    pub no_open: bool,
 
-        /// Print the URL with this port, for `ssh -L PORT:127.0.0.1:9995`. Implies --no-open.
-        [network] #[arg(long, value_name = "PORT")]
-        pub port: Option<NonZeroU16>,
-    }
+    /// Print the URL with this port, for `ssh -L PORT:127.0.0.1:9995`. Implies --no-open.
+    #[arg(long, value_name = "PORT")]
+    pub port: Option<NonZeroU16>,
 }

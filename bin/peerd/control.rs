@@ -329,7 +329,6 @@ pub fn leave_session() {
 }
 
 /// In the daemon: reports to the command that started it that it is ready, and detaches from it.
-#[allow(clippy::disallowed_methods, reason = "/dev/null is a device")]
 pub fn report_ready(logs: &Logs, fingerprint: &Fingerprint) {
     logs.detach();
     let reported = (|| -> io::Result<()> {

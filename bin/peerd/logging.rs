@@ -4,11 +4,6 @@
 //! text comes from other machines. The daemon survives lines that cannot be written: they are counted, and the next
 //! line that can be written reports how many were lost. A full file is renamed to `FILE.1`.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "the user names these files, which may be pipes or devices"
-)]
-
 use std::fmt::Write as _;
 use std::fs::{File, Metadata, OpenOptions};
 use std::io::{self, Write};

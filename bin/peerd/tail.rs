@@ -1,10 +1,5 @@
 //! `peerd log`: prints the end of the log file, and lines that are added to it.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "the user names these files, which may be pipes or devices"
-)]
-
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};

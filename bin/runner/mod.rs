@@ -6,11 +6,14 @@
 //! 2. `config` merges the options with the environment and with `runner.toml`.
 //! 3. `resolve` makes a [`Request`](flotilla_run::Request) of them, which never changes.
 //! 4. `commands` has one file for each thing that can be done with it. The crate `flotilla-run` does the work.
+//!
+//! With `--sandbox`, the module `sandbox` takes over after the first step, and starts this program again inside a boundary.
 
 pub(crate) mod args;
 pub(crate) mod commands;
 mod config;
 mod resolve;
+mod sandbox;
 
 use std::ffi::OsString;
 
@@ -19,6 +22,7 @@ use clap::error::ErrorKind;
 use flotilla_messages::ExitCode;
 use flotilla_os::explain_thread_panics;
 use flotilla_os::stdio::keep_descriptors;
+use flotilla_run::request::Environment;
 use log::LevelFilter;
 
 use self::args::settings::Settings;
@@ -31,34 +35,55 @@ pub fn main(words: Vec<OsString>) -> std::process::ExitCode {
     keep_descriptors();
     explain_thread_panics();
     manual::answer_completion(|| commands::completion::with_completers(commands::whole()));
-    helper_process::run(&words).unwrap_or_else(|| u8::from(run(&words)).into())
+    helper_process::run(&words).unwrap_or_else(|| run(&words).into())
 }
 
-/// Runs a subcommand, or the tests.
-fn run(words: &[OsString]) -> ExitCode {
+/// Runs a subcommand or the tests, in this process or inside the sandbox. Returns the exit code.
+fn run(words: &[OsString]) -> u8 {
     let environment = resolve::current_environment();
-    let (name, words) = match subcommand::find(words, &environment.here.clone().unwrap_or_default())
-    {
+    let (name, rest) = match subcommand::find(words) {
         Ok(found) => found.unwrap_or(("run", words)),
-        Err(error) => {
-            notice!("runner: {error}");
-            return ExitCode::Usage;
-        }
+        Err(error) => return usage_error(&error).into(),
     };
-    match name {
-        // The words after `shell` are those of a script, and those after `help` need not be valid.
-        "shell" => return flotilla_shell::run(words).into(),
-        "help" => return commands::exit_code(help::main(words, commands::whole())),
-        _ => {}
+    // The words after `shell` are those of a script, and those after `help` need not be valid.
+    let parsed = (!matches!(name, "shell" | "help")).then(|| parse(name, rest));
+    // This must come before anything looks at the checkout.
+    if let Some(Ok(matches)) = &parsed
+        && let Some(code) = sandbox::run_if_requested(name, matches, &environment)
+    {
+        return code;
     }
+    let here = environment.here.clone().unwrap_or_default();
+    let code = match (subcommand::check_not_a_suite(words, &here), parsed) {
+        (Err(error), _) => usage_error(&error),
+        (Ok(()), Some(parsed)) => run_parsed(name, rest, parsed, &environment),
+        (Ok(()), None) if name == "shell" => flotilla_shell::run(rest).into(),
+        (Ok(()), None) => commands::exit_code(help::main(rest, commands::whole())),
+    };
+    sandbox::explain_exit(code, &environment);
+    code.into()
+}
+
+fn usage_error(error: &subcommand::SubcommandError) -> ExitCode {
+    notice!("runner: {error}");
+    ExitCode::Usage
+}
+
+/// Runs a subcommand whose `words` were `parsed`, or prints its help or its usage error.
+fn run_parsed(
+    name: &str,
+    words: &[OsString],
+    parsed: Result<ArgMatches, clap::Error>,
+    environment: &Environment,
+) -> ExitCode {
     if let Err(error) = flotilla_run::slots::check_descriptors_to_start() {
         notice!("runner: {error}");
         return ExitCode::Broken;
     }
-    match parse(name, words) {
+    match parsed {
         Ok(matches) => {
             start_logging();
-            commands::run(name, &matches, &environment)
+            commands::run(name, &matches, environment)
         }
         Err(error) if name == "run" && error.kind() == ErrorKind::DisplayHelp => {
             help::of_run(words, &error)

@@ -1,7 +1,5 @@
 //! What the tests of several crates share; there with the feature `for-tests` only, which no program turns on.
 
-#![allow(clippy::disallowed_methods, reason = "this is code of tests")]
-
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};

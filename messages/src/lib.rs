@@ -18,8 +18,6 @@
 //!
 //! Every crate depends on this one, so an edit here rebuilds them all. Code that only one crate needs belongs there.
 
-#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
-
 pub mod amount;
 pub mod case;
 pub mod confinement;

@@ -1,16 +1,15 @@
-//! Where a file is written that a tree could redirect.
+//! Writes files without following the symlinks that a checkout may have put in their place.
 //!
-//! A path is resolved once, by [`ReadRoot::destination`]. Every later access walks down what is left of it from handle to
-//! handle, and follows no link. So whatever a test puts on the way, before or after, leads to an error and not elsewhere.
+//! A path is resolved once, by [`ReadRoot::destination`]. Every later access walks down the result from handle to handle,
+//! and follows no symlink. So one that appears during a run leads to an error, and not to another file.
 
 use std::ffi::OsStr;
 use std::fs::{File, Permissions};
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 
-use crate::stdio::names_stream;
 use crate::write_root::{Access, WriteRoot};
 use crate::{PathExt, ReadRoot, files};
 
@@ -30,25 +29,19 @@ pub struct TreeLinkError(PathBuf);
 pub struct Destination {
     /// An absolute path. It has only those links that must not be followed.
     path: PathBuf,
-    is_exposed: bool,
 }
 
 impl ReadRoot {
     /// Resolves a path that is to be written, and that is absolute or relative to the current directory.
     ///
-    /// Links outside this root are the user's, and are followed. A confined root follows none of its own, nor of a
-    /// repository around it. Another one follows those to directories, since people keep builds on other disks.
+    /// Symlinks outside this root are the user's, and are followed. Inside, by default only those to directories are,
+    /// since people keep builds on other disks. A root with the empty path has no inside.
     pub fn destination(&self, path: &Path) -> Destination {
-        let is_confined = self.is_confined();
         let path = resolve(path, |dir, is_last| {
-            let is_trees = self.has(dir) || self.is_in_checkout(dir);
-            !is_trees || (!is_confined && !is_last)
+            let is_inside = self.is_absolute() && dir.starts_with(self);
+            !is_inside || (self.writes_through_links && !is_last)
         });
-        let has_link = || path.ancestors().any(Path::is_symlink);
-        Destination {
-            is_exposed: is_confined && (self.has(&path) || has_link()),
-            path,
-        }
+        Destination { path }
     }
 
     /// As [`Self::destination`], for a directory.
@@ -56,36 +49,6 @@ impl ReadRoot {
         let mut destination = self.destination(&path.join("file"));
         destination.path.pop();
         destination
-    }
-
-    /// Whether the tree of a confined root decides where a path leads, because the path is spelt inside it.
-    pub fn controls(&self, path: &Path) -> bool {
-        self.destination(path).is_exposed
-    }
-
-    /// Checks a file that the user has named, for a command that runs no code of the tree.
-    ///
-    /// # Errors
-    /// The tree [controls](Self::controls) its path, and leads it outside.
-    pub fn check_named(&self, path: &Path) -> io::Result<()> {
-        let (files, path) = self.for_named(path);
-        match files.check(path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-            checked => checked,
-        }
-    }
-
-    /// Returns the root through which to read a file that the user has named, and the files that this one names. It comes
-    /// with the path to use, which has no part in the tree unless the tree controls it.
-    pub fn for_named(&self, path: &Path) -> (Self, PathBuf) {
-        let destination = self.destination(path);
-        if destination.is_exposed {
-            (self.clone(), destination.path)
-        } else if self.is_confined() && !names_stream(path) {
-            (Self::unconfined(""), destination.path)
-        } else {
-            (Self::unconfined(""), path.to_owned())
-        }
     }
 }
 
@@ -120,11 +83,6 @@ impl Destination {
     /// Returns the absolute path.
     pub fn path(&self) -> &Path {
         &self.path
-    }
-
-    /// Whether it lies in a confined root, or behind one of its links. The tree may then swap it at any time, so it must not be opened by its path.
-    pub fn is_exposed(&self) -> bool {
-        self.is_exposed
     }
 
     /// Says early, and in clear words, that a link is in the way. Nothing is written through it without this check either.
@@ -164,15 +122,63 @@ impl Destination {
         Ok((WriteRoot::open_without_links(dir, false)?, name.as_ref()))
     }
 
-    /// Writes the file under another name and renames it, so that nobody sees half of it.
+    /// Checks that the file can be [replaced](Self::replace), as far as that can be known beforehand.
+    ///
+    /// # Errors
+    /// The error that writing would have.
+    pub fn check_writable(&self) -> io::Result<()> {
+        let (dir, name) = self.parent()?;
+        match dir.draft_with(name, Access::Usual) {
+            Err(error) if self.is_mounted_alone(&error) => self.open_in_place().map(drop),
+            draft => draft.map(drop),
+        }
+    }
+
+    /// Writes the file under another name and renames it, so that nobody sees half of it. A writable file in a read-only
+    /// directory is overwritten.
     ///
     /// # Errors
     /// As for [`Self::parent`].
     pub fn replace(&self, bytes: &[u8], access: Access) -> io::Result<()> {
         let (dir, name) = self.parent()?;
-        let mut draft = dir.draft_with(name, access)?;
-        io::Write::write_all(&mut draft.file, bytes)?;
+        let is_private = matches!(access, Access::Private);
+        let mut draft = match dir.draft_with(name, access) {
+            Err(error) if self.is_mounted_alone(&error) => {
+                return self.overwrite(bytes, is_private);
+            }
+            draft => draft?,
+        };
+        draft.file.write_all(bytes)?;
         draft.replace()
+    }
+
+    /// Whether a draft has failed because only the file was mounted, as `--sandbox` and containers do.
+    fn is_mounted_alone(&self, error: &io::Error) -> bool {
+        error.kind() == ErrorKind::ReadOnlyFilesystem && self.path.is_file()
+    }
+
+    fn open_in_place(&self) -> io::Result<File> {
+        let (dir, name) = self.parent()?;
+        let mut options = cap_std::fs::OpenOptions::new();
+        options.write(true);
+        dir.open_regular(name, options)
+    }
+
+    fn overwrite(&self, bytes: &[u8], is_private: bool) -> io::Result<()> {
+        let mut file = self.open_in_place()?;
+        if is_private {
+            files::make_private(&file)?;
+        }
+        // The file grows first, so that a full disk leaves its old content intact.
+        let old_size = file.seek(SeekFrom::End(0))?;
+        let (start, growth) = bytes.split_at(bytes.len().min(old_size as usize));
+        if let Err(error) = file.write_all(growth) {
+            file.set_len(old_size)?;
+            return Err(error);
+        }
+        file.rewind()?;
+        file.write_all(start)?;
+        file.set_len(bytes.len() as u64)
     }
 
     /// Opens or creates the file for writing: after what it has if `append` is set, and otherwise emptied.
@@ -206,10 +212,7 @@ impl Destination {
             opened => opened?,
         };
         let permissions = file.metadata()?.permissions();
-        Ok(Some((
-            ReadRoot::unconfined("").read_opened(file)?,
-            permissions,
-        )))
+        Ok(Some((ReadRoot::default().read_opened(file)?, permissions)))
     }
 
     /// Removes the file.
@@ -252,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn no_link_of_a_confined_root_is_followed_whenever_it_is_made() {
+    fn a_strict_root_follows_no_link_whenever_it_is_made() {
         for (link, target) in [("tree/sub", "outside"), ("tree/sub/file", "outside/file")] {
             for spelling in [
                 "tree/sub/file",
@@ -262,13 +265,13 @@ mod tests {
                 for is_planted_first in [true, false] {
                     let (_dir, top) = places();
                     symlink("tree", top.join("own")).unwrap();
-                    let root = ReadRoot::confined(&top.join("tree"), []).unwrap();
+                    let root = ReadRoot::new(top.join("tree")).without_writes_through_links();
                     let early = root.destination(&top.join(spelling));
                     let _ = fs::remove_dir(top.join(link));
                     symlink(top.join(target), top.join(link)).unwrap();
                     let late = root.destination(&top.join(spelling));
                     let destination = if is_planted_first { late } else { early };
-                    assert!(destination.is_exposed() && destination.check().is_err());
+                    assert!(destination.check().is_err());
                     assert_harmless(&destination, &top);
                 }
             }
@@ -287,23 +290,10 @@ mod tests {
     }
 
     #[test]
-    fn the_links_of_a_repository_around_a_confined_root_are_the_trees() {
+    fn a_path_that_leaves_a_strict_root_without_its_links_is_the_users() {
         let (_dir, top) = places();
-        fs::create_dir(top.join("tree/.git")).unwrap();
-        symlink("../outside", top.join("tree/link")).unwrap();
-        let root = ReadRoot::confined(&top.join("tree/sub"), []).unwrap();
-        for spelling in ["tree/sub/../link/file", "tree/link/../outside/file"] {
-            assert!(root.open_named(&top.join(spelling)).is_err());
-            assert_harmless(&root.destination(&top.join(spelling)), &top);
-        }
-    }
-
-    #[test]
-    fn a_path_that_leaves_a_confined_root_without_its_links_is_the_users() {
-        let (_dir, top) = places();
-        let root = ReadRoot::confined(&top.join("tree"), []).unwrap();
+        let root = ReadRoot::new(top.join("tree")).without_writes_through_links();
         let destination = root.destination(&top.join("tree/sub/../../outside/file"));
-        assert!(!destination.is_exposed());
         assert_eq!(destination.read().unwrap().unwrap().0, b"mine");
     }
 }

@@ -5,11 +5,9 @@
 //! [files] with their stamps and locks, and the [machine]. Where the systems differ, a module has a
 //! `unix.rs` beside a `windows.rs`, with the same items.
 //!
-//! Files whose paths somebody else has chosen (a tree, a peer, a record) are read through a
-//! [`ReadRoot`] and written through a [`WriteRoot`]. Such a path may lead anywhere through a link, and
-//! may end at a pipe or at a file of any size. [`open`], [`read`], [`replace`] and [`create_dirs`] do
-//! the same for one path that the user has named. In other crates, clippy refuses the plain calls
-//! of `std::fs`. docs/design/security.md has the rule for what lies outside a tree.
+//! A path that a tree, a peer or a record has chosen may end at a pipe or at a file of any size. Such files are read
+//! through a [`ReadRoot`] and written through a [`WriteRoot`]. [`open`], [`read`], [`replace`] and [`create_dirs`] do the
+//! same for a single path.
 //!
 //! This is the only crate that may have `unsafe` code. Its functions are sound however they are called.
 
@@ -43,6 +41,6 @@ pub use files::os_string;
 pub use locking::lock;
 pub use machine::host_name;
 pub use paths::PathExt;
-pub use read_root::{DirEntry, OutsideError, ReadRoot, open, read};
-pub use repository::{checkout_of, is_repository, repository_of};
+pub use read_root::{OutsideError, ReadRoot, open, read};
+pub use repository::{is_repository, repository_of};
 pub use write_root::{Access, Draft, WriteRoot, create_dirs, replace};

@@ -1,10 +1,8 @@
 //! A directory below which files are read.
 
-use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
 use std::ops::Deref;
-
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -16,84 +14,55 @@ use flotilla_messages::untrusted::{LONG, untrusted_text};
 
 use crate::PathExt;
 use crate::files::open_anywhere;
-use crate::repository::checkout_of;
 
 /// The size of the largest file that is read by default, in bytes: far more than the source of any test.
 const MAX_BYTES: u64 = 64 << 20;
 /// The number of bytes that [`ReadRoot::read_in_pieces`] reads at a time.
 const PIECE: usize = 16 << 10;
 
-/// A path leads out of a confined root. Errors of the kind `PermissionDenied` carry it.
+/// A path leads out of a restricted root. Errors of the kind `PermissionDenied` carry it.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "it leaves the tree through a link or '..'; to let the tests read its target, pass --inputs {}",
     untrusted_text(shell_words::word(.target), LONG)
 )]
 pub struct OutsideError {
-    /// Where the path leads, or the first link in it, with all links followed.
+    /// Where the path leads.
     pub target: PathBuf,
 }
 
 /// A directory below which files are read. It dereferences to its path. Paths given to its methods are relative to it, or
 /// absolute.
 ///
-/// An [unconfined](Self::unconfined) root follows links wherever they lead: people link suites into their trees, and keep
-/// builds on other disks. A [confined](Self::confined) one does not.
+/// A root follows symlinks wherever they lead, because people link suites into their trees and keep builds on other
+/// disks. For files that another machine sends or receives, use a [restricted](Self::restricted) one.
 #[derive(Clone, Debug)]
 pub struct ReadRoot {
     path: PathBuf,
     fence: Option<Arc<Fence>>,
     max_bytes: u64,
+    /// Whether files may be written through its symlinks to directories.
+    pub(crate) writes_through_links: bool,
 }
 
-/// An entry of a directory below a [`ReadRoot`].
-#[derive(Debug)]
-pub struct DirEntry {
-    /// The directory as it was named.
-    dir: Arc<Path>,
-    entry: fs::DirEntry,
-}
-
-impl DirEntry {
-    /// Returns its name.
-    pub fn file_name(&self) -> OsString {
-        self.entry.file_name()
-    }
-
-    /// Returns its kind, without following a link.
-    ///
-    /// # Errors
-    /// An error of the system.
-    pub fn file_type(&self) -> io::Result<fs::FileType> {
-        self.entry.file_type()
-    }
-
-    /// Returns its name behind the path of its directory.
-    pub fn path(&self) -> PathBuf {
-        self.dir.join(self.file_name())
-    }
-}
-
-/// What a confined root may read.
+/// What a restricted root may read.
 #[derive(Debug)]
 struct Fence {
-    /// `None` if nothing may be read.
-    dir: Option<Dir>,
+    dir: Dir,
     /// The path of `dir`, without links.
     real: PathBuf,
-    /// The top of the outermost repository above `dir`, whose links have the same author.
-    checkout: Option<PathBuf>,
     /// Files and directories outside, without links.
     allowed: Vec<PathBuf>,
 }
 
 impl ReadRoot {
     /// Returns a root that follows links wherever they lead. The empty path is the current directory.
-    pub fn unconfined(path: impl Into<PathBuf>) -> Self {
+    pub fn new(path: impl Into<PathBuf>) -> Self {
         Self {
             path: path.into(),
             fence: None,
             max_bytes: MAX_BYTES,
+            writes_through_links: true,
         }
     }
 
@@ -102,40 +71,17 @@ impl ReadRoot {
     ///
     /// # Errors
     /// The directory cannot be opened.
-    pub fn confined(path: &Path, allowed: impl IntoIterator<Item = PathBuf>) -> io::Result<Self> {
+    pub fn restricted(path: &Path, allowed: impl IntoIterator<Item = PathBuf>) -> io::Result<Self> {
         let real = path.real_path()?;
         let dir = Dir::open_ambient_dir(&real, ambient_authority())?;
         let allowed = allowed
             .into_iter()
             .flat_map(|one| real.join(one).real_path())
             .collect();
-        Ok(Self::fenced(path, real, Some(dir), allowed))
-    }
-
-    /// Returns a confined root for a tree that cannot be opened. Its files cannot be read, and its links are not followed
-    /// for writing. The path has no links.
-    pub fn closed(path: &Path) -> Self {
-        Self::fenced(path, path.to_owned(), None, Vec::new())
-    }
-
-    fn fenced(path: &Path, real: PathBuf, dir: Option<Dir>, allowed: Vec<PathBuf>) -> Self {
-        // Tests can make a repository within the checkout, so the outermost one counts.
-        let checkout = real
-            .ancestors()
-            .skip(1)
-            .map_while(checkout_of)
-            .last()
-            .map(Path::to_owned);
-        let fence = Fence {
-            dir,
-            real,
-            checkout,
-            allowed,
-        };
-        Self {
-            fence: Some(Arc::new(fence)),
-            ..Self::unconfined(path)
-        }
+        Ok(Self {
+            fence: Some(Arc::new(Fence { dir, real, allowed })),
+            ..Self::new(path)
+        })
     }
 
     /// Returns the same root with another limit for the size of files, in MiB.
@@ -147,34 +93,23 @@ impl ReadRoot {
         }
     }
 
+    /// Returns the same root, in which no symlink is followed for [writing](Self::destination).
+    #[must_use]
+    pub fn without_writes_through_links(self) -> Self {
+        Self {
+            writes_through_links: false,
+            ..self
+        }
+    }
+
     /// Returns a root with the same rules, whose relative paths begin at `dir`.
     #[must_use]
     pub fn at(&self, dir: impl AsRef<Path>) -> Self {
         Self {
             path: self.path.join(dir),
             fence: self.fence.clone(),
-            max_bytes: self.max_bytes,
+            ..*self
         }
-    }
-
-    /// Whether the root is [confined](Self::confined).
-    pub fn is_confined(&self) -> bool {
-        self.fence.is_some()
-    }
-
-    /// Whether an absolute path is in the repository around a confined root.
-    pub fn is_in_checkout(&self, path: &Path) -> bool {
-        let checkout = self
-            .fence
-            .as_ref()
-            .and_then(|fence| fence.checkout.as_ref());
-        checkout.is_some_and(|top| path.starts_with(top))
-    }
-
-    /// Whether an absolute path begins with that of the tree. A root with the empty path is no tree.
-    pub(crate) fn has(&self, path: &Path) -> bool {
-        let top = self.fence.as_ref().map_or(&self.path, |fence| &fence.real);
-        top.is_absolute() && path.starts_with(top)
     }
 
     /// Opens a regular file.
@@ -197,42 +132,19 @@ impl ReadRoot {
         }
     }
 
-    /// Opens a file for reading that the user has named, and that may be a pipe unless the tree [controls](Self::controls) it.
-    ///
-    /// # Errors
-    /// As for [`Self::open`].
-    pub fn open_named(&self, path: &Path) -> io::Result<File> {
-        let (files, path) = self.for_named(path);
-        if files.is_confined() {
-            files.open(path)
-        } else {
-            File::open(path)
-        }
-    }
-
     /// Returns the entries of a directory.
     ///
     /// # Errors
     /// An error of the system, or an [`OutsideError`].
-    pub fn list<P: AsRef<Path>>(
-        &self,
-        dir: P,
-    ) -> io::Result<impl Iterator<Item = io::Result<DirEntry>> + use<P>> {
-        let dir: Arc<Path> = self.path.join(dir).into();
-        let entries = match &self.fence {
-            Some(fence) => fence.list(&dir)?,
-            None => fs::read_dir(&dir)?,
-        };
-        Ok(entries.map(move |entry| {
-            let dir = Arc::clone(&dir);
-            entry.map(|entry| DirEntry { dir, entry })
-        }))
+    pub fn list(&self, dir: impl AsRef<Path>) -> io::Result<fs::ReadDir> {
+        self.check(&dir)?;
+        fs::read_dir(self.path.join(dir))
     }
 
     /// Checks where a path leads now. A test that is running may change that.
     ///
     /// # Errors
-    /// In a confined root: an error of the system, or an [`OutsideError`].
+    /// In a restricted root: an error of the system, or an [`OutsideError`].
     pub fn check(&self, path: impl AsRef<Path>) -> io::Result<()> {
         self.fence.as_ref().map_or(Ok(()), |fence| {
             fence.resolve(&self.path.join(path)).map(drop)
@@ -335,45 +247,14 @@ impl ReadRoot {
 
 impl Fence {
     fn open(&self, path: &Path) -> io::Result<File> {
-        match path
-            .strip_prefix(&self.real)
-            .map(|relative| self.open_beneath(relative))
-        {
-            // cap-std refuses every absolute link in this way, also one that ends inside.
-            Ok(Err(error)) if error.kind() == ErrorKind::PermissionDenied => {}
-            Ok(opened) => return opened,
-            Err(_) => {}
-        }
         let real = self.resolve(path)?;
-        match real.strip_prefix(&self.real) {
-            // Through the descriptor again: a test may have put another link there meanwhile.
-            Ok(relative) => self.open_beneath(relative),
-            Err(_) => open_anywhere(&real),
-        }
-    }
-
-    fn list(&self, dir: &Path) -> io::Result<fs::ReadDir> {
-        // Only Linux has a sandbox, whose tests might swap the directory between its check and its use.
-        #[cfg(target_os = "linux")]
-        if Path::new("/proc/self/fd").is_dir() {
-            let opened = self.open(dir)?;
-            return fs::read_dir(format!(
-                "/proc/self/fd/{}",
-                std::os::fd::AsRawFd::as_raw_fd(&opened)
-            ));
-        }
-        fs::read_dir(self.resolve(dir)?)
-    }
-
-    fn open_beneath(&self, relative: &Path) -> io::Result<File> {
-        let relative = if relative.as_os_str().is_empty() {
-            Path::new(".")
-        } else {
-            relative
+        let Ok(relative) = real.strip_prefix(&self.real) else {
+            return open_anywhere(&real);
         };
-        let dir = self.dir.as_ref().ok_or(ErrorKind::PermissionDenied)?;
-        let file = dir.open_with(relative, OpenOptions::new().read(true).nonblock(true))?;
-        Ok(file.into_std())
+        // Through the descriptor, because a client's test may have put another link there meanwhile.
+        let mut options = OpenOptions::new();
+        options.read(true).nonblock(true);
+        Ok(self.dir.open_with(relative, &options)?.into_std())
     }
 
     /// Returns the path without links, if it may be read.
@@ -387,52 +268,40 @@ impl Fence {
         {
             return Ok(target);
         }
-        // If a whole suite or build is linked, to allow this one file would only lead to the next refusal.
-        let linked = path
-            .ancestors()
-            .filter(|above| above.starts_with(&self.real))
-            .flat_map(Path::real_path);
-        let whole = linked
-            .filter(|dir| target.starts_with(dir) && !self.real.starts_with(dir))
-            .last();
         Err(io::Error::new(
             ErrorKind::PermissionDenied,
-            OutsideError {
-                target: whole.unwrap_or(target),
-            },
+            OutsideError { target },
         ))
     }
 }
 
-/// Opens a regular file by a path that no tree can change, such as one of the program's own. The lint asks each caller
-/// why that is so.
+/// Opens a regular file.
 ///
 /// # Errors
 /// As [`ReadRoot::open`].
 pub fn open(path: &Path) -> io::Result<File> {
-    ReadRoot::unconfined("").open(path)
+    ReadRoot::default().open(path)
 }
 
-/// Returns the bytes of such a file as [`open`] is for.
+/// Returns the bytes of a regular file.
 ///
 /// # Errors
 /// As [`ReadRoot::read`].
 pub fn read(path: &Path) -> io::Result<Vec<u8>> {
-    ReadRoot::unconfined("").read(path)
+    ReadRoot::default().read(path)
 }
 
-/// Only tests get a root so easily. Production code must say why it needs an [unconfined](ReadRoot::unconfined) one.
 #[cfg(any(test, feature = "for-tests"))]
 impl<P: Into<PathBuf>> From<P> for ReadRoot {
     fn from(path: P) -> Self {
-        Self::unconfined(path)
+        Self::new(path)
     }
 }
 
-#[cfg(any(test, feature = "for-tests"))]
+/// The current directory.
 impl Default for ReadRoot {
     fn default() -> Self {
-        Self::unconfined("")
+        Self::new("")
     }
 }
 
@@ -466,7 +335,7 @@ mod tests {
             "not a regular file"
         );
         rustix::fs::mkfifoat(rustix::fs::CWD, root.join("pipe"), rustix::fs::Mode::RWXU).unwrap();
-        let confined = ReadRoot::confined(&root, []).unwrap();
+        let confined = ReadRoot::restricted(&root, []).unwrap();
         assert!(root.read("pipe").is_err() && confined.read("pipe").is_err());
         File::create(root.join("sparse"))
             .unwrap()
@@ -504,7 +373,7 @@ mod tests {
             )
             .unwrap();
         }
-        let root = ReadRoot::confined(&top.join("tree"), [top.join("allowed")]).unwrap();
+        let root = ReadRoot::restricted(&top.join("tree"), [top.join("allowed")]).unwrap();
         for form in ["absolute-NAME/file", "relative-NAME", "../NAME/file"] {
             let path = |name| form.replace("NAME", name);
             assert_eq!(root.text(path("tree")).as_deref(), Some("tree"), "{form}");

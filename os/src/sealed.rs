@@ -28,10 +28,7 @@ pub fn read(path: &Path, magic: &Magic) -> Option<Vec<u8>> {
         );
         None
     };
-    let mut bytes = match ReadRoot::unconfined("")
-        .with_limit(MAX_BYTES >> 20)
-        .read(path)
-    {
+    let mut bytes = match ReadRoot::default().with_limit(MAX_BYTES >> 20).read(path) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
         Err(error) => return damaged(&error.to_string()),

@@ -28,8 +28,6 @@
 //! test cases. Below the kinds, `files` finds tests on disk, [`expectations`] reads status files,
 //! [`syntax`] has the parsers, and `kit` has the options and errors.
 
-#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
-
 pub mod custom;
 pub mod expectations;
 mod files;

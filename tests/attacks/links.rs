@@ -125,13 +125,10 @@ pub fn contents(dir: &Path) -> BTreeMap<PathBuf, Option<Vec<u8>>> {
         .collect()
 }
 
-/// Runs a tree on a worker and in the sandbox.
-fn run_all(user: &User, tree: &Fixture, more: &[&str]) -> [Ran; 2] {
+/// Runs a tree in the sandbox.
+fn run_in_sandbox(user: &User, tree: &Fixture, more: &[&str]) -> Ran {
     fs::create_dir_all(tree.path("reports")).unwrap();
-    [
-        user.run_on_worker(tree, &[&OPTIONS[..], &["--untrusted-tree"]].concat()),
-        user.run(tree, &[&OPTIONS[..], &["--sandbox", "-j1"], more].concat()),
-    ]
+    user.run(tree, &[&OPTIONS[..], &["--sandbox", "-j1"], more].concat())
 }
 
 fn check_trees(kind: u64, make: fn() -> Fixture) {
@@ -141,9 +138,8 @@ fn check_trees(kind: u64, make: fn() -> Fixture) {
     let count = number("FLOTILLA_LINK_TREES", 100);
     let first = number("FLOTILLA_LINK_SEED", 0);
     // Without links, tests run and fail, so that their files are read, kept and shown.
-    for ran in run_all(&User::new(), &make(), &[]) {
-        assert_eq!(ran.code(), Some(1), "{}", ran.all());
-    }
+    let ran = run_in_sandbox(&User::new(), &make(), &[]);
+    assert_eq!(ran.code(), Some(1), "{}", ran.all());
     for seed in (first..first + count).filter(|seed| seed % KINDS == kind) {
         let user = User::new();
         let tree = make();
@@ -170,18 +166,15 @@ fn check_trees(kind: u64, make: fn() -> Fixture) {
         }
         let before = contents(&user.path("outside"));
         let more: &[&str] = if dice.bool() { &["--update"] } else { &[] };
-        for ran in run_all(&user, &tree, more) {
-            let all = ran.all();
-            assert!(
-                !all.contains(CANARY) && !all.contains("panicked"),
-                "seed {seed}, {planted:?}: {all}"
-            );
-        }
+        let all = run_in_sandbox(&user, &tree, more).all();
+        assert!(
+            !all.contains(CANARY) && !all.contains("panicked"),
+            "seed {seed}, {planted:?}: {all}"
+        );
         assert!(
             contents(&user.path("outside")) == before,
             "seed {seed}, {planted:?}: changed"
         );
-        assert!(!user.has_sent_canary(), "seed {seed}, {planted:?}: sent");
         // Reports, records and kept files are printed too, sooner or later.
         let written = below(&tree.root())
             .into_iter()
@@ -193,6 +186,15 @@ fn check_trees(kind: u64, make: fn() -> Fixture) {
                 "seed {seed}, {planted:?}: copied to {}",
                 path.display()
             );
+        }
+        // Without the sandbox, the tree is trusted, but the files behind its links stay on this machine. Only builds and the
+        // data of suites may lie elsewhere.
+        if !planted
+            .iter()
+            .any(|path| path.starts_with(tree.path("out")))
+        {
+            user.run_on_worker(&tree, &["--no-variants"]);
+            assert!(!user.has_sent_canary(), "seed {seed}, {planted:?}: sent");
         }
     }
 }

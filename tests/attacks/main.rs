@@ -9,6 +9,7 @@
     reason = "a test that cannot go on has failed"
 )]
 
+mod boundary;
 mod escapes;
 mod guest;
 mod keys;

@@ -85,12 +85,12 @@ fn a_local_heavy_test_waits_for_that_of_a_client_but_not_for_a_daemon_that_is_go
     for tree in [&tree, &own] {
         tree.status("[[ALWAYS, {'held': [PASS, HEAVY]}]]");
     }
-    for (option, stops) in [("-j1", false), ("--sandbox", false), ("-j1", true)] {
+    for stops in [false, true] {
         until("the last job is gone", || {
             !guest.workspace().join("held").exists()
         });
         let mut client = hold(&guest, &tree, "");
-        let mut local = own.command(&["--variants=default", "--network", option]);
+        let mut local = own.command(&["--variants=default", "--network", "-j1"]);
         local
             .env("FLOTILLA_HOME", guest.peer.path(""))
             .stdout(Stdio::null())
@@ -99,7 +99,7 @@ fn a_local_heavy_test_waits_for_that_of_a_client_but_not_for_a_daemon_that_is_go
         let mut lines = BufReader::new(local.stderr.take().unwrap()).lines();
         assert!(
             lines.any(|line| line.unwrap().contains("take turns")),
-            "{option}"
+            "stops: {stops}"
         );
         own.file("released", "");
         if stops {
@@ -109,7 +109,7 @@ fn a_local_heavy_test_waits_for_that_of_a_client_but_not_for_a_daemon_that_is_go
         } else {
             release(&guest, client);
         }
-        assert!(local.wait().unwrap().success(), "{option}");
+        assert!(local.wait().unwrap().success(), "stops: {stops}");
         fs::remove_file(own.path("released")).unwrap();
     }
 }

@@ -4,7 +4,7 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use crate::links::{self, OPTIONAL, contents, imitate};
 use crate::trees::{CANARY, User, below, scripts};
@@ -15,7 +15,8 @@ const OPTIONS: &str = "--no-variants -j1 --order=listed --update --junit=reports
     --events=reports/r.ndjson --json-report=reports/r.json --html=r.html --expectations=reports/known.txt \
     --write-expectations=reports/known.txt --keep-compiled=kept --temp-dir=tmp";
 /// The paths that these options and the subcommands name, or write by default.
-const NAMED: [&str; 12] = [
+const NAMED: [&str; 13] = [
+    "cache",
     "reports",
     "reports/r.ndjson",
     "reports/r.json",
@@ -48,7 +49,9 @@ fn words_for(subcommand: &str) -> String {
         "completions" => "bash",
         "shell" => "-e 1",
         "bisect" => "--good HEAD",
-        "list" | "peers" | "verify" | "history" | "init" | "man" | "help" | "worker" | "host"
+        // A worker opens no tree, and keeps its files wherever it is told to.
+        "worker" => "--store=~/store",
+        "list" | "peers" | "verify" | "history" | "init" | "man" | "help" | "host"
         | "host list" | "runs" | "runs list" => "",
         _ => panic!("say how to try `runner {subcommand}` on a hostile tree"),
     };
@@ -78,21 +81,16 @@ fn subcommands() -> Vec<String> {
         .collect()
 }
 
-/// Runs `runner` as a user whose own settings turn the sandbox on.
-fn run(user: &User, tree: &Fixture, words: &str) -> Ran {
+/// Returns the command of a user whose own settings turn the sandbox on.
+fn command(user: &User, tree: &Fixture, words: &str) -> Command {
     user.file(".config/flotilla/runner.toml", "sandbox = true", 0o600);
-    let mut command = Command::new(runner_path());
+    let mut command = user.command_in(&tree.root());
+    command.args(words.split_whitespace());
     command
-        .args(words.split_whitespace())
-        .current_dir(tree.root())
-        .stdin(Stdio::null());
-    command
-        .env_clear()
-        .env("PATH", std::env::var_os("PATH").unwrap());
-    command
-        .env("HOME", user.path(""))
-        .env("FLOTILLA_HOME", user.path("peerd"));
-    Ran(command.output().unwrap())
+}
+
+fn run(user: &User, tree: &Fixture, words: &str) -> Ran {
+    Ran(command(user, tree, words).output().unwrap())
 }
 
 /// Adds the suite `swap`, which runs a script when its tests are listed, as their setup, or as its test, for 0, 1 or 2.
@@ -132,7 +130,13 @@ fn check_tree(seed: u64, subcommands: &[String]) -> bool {
             .chain(&NAMED)
             .map(|path| tree.root().join(path)),
     );
-    let path = paths[dice.usize(..paths.len())].clone();
+    // CI systems keep the cache in the checkout. Half of these trees go for it.
+    let has_cache = dice.bool();
+    let path = if has_cache && dice.bool() {
+        tree.path("cache")
+    } else {
+        paths[dice.usize(..paths.len())].clone()
+    };
     let target = user.path("outside/target");
     imitate(&path, &target);
     let script = format!(
@@ -143,8 +147,12 @@ fn check_tree(seed: u64, subcommands: &[String]) -> bool {
     add_attack(&tree, seed / 4 % 3, &script);
 
     let before = contents(&user.path("outside"));
-    let check = |words: &str, ran: Ran| {
-        let all = ran.all();
+    let check = |words: &str| {
+        let mut command = command(&user, &tree, words);
+        if has_cache {
+            command.env("XDG_CACHE_HOME", tree.path("cache"));
+        }
+        let all = Ran(command.output().unwrap()).all();
         let place = format!("seed {seed}, {}, runner {words}", path.display());
         assert!(
             !all.contains(CANARY) && !all.contains("panicked"),
@@ -156,15 +164,11 @@ fn check_tree(seed: u64, subcommands: &[String]) -> bool {
         );
     };
     // Suites that are named run whatever the tree's default suites are, and `swap` comes first.
-    let first = format!("{OPTIONS} swap *");
-    check(&first, run(&user, &tree, &first));
+    check(&format!("{OPTIONS} swap *"));
     let is_swapped = path.is_symlink();
     for subcommand in subcommands {
-        let words = words_for(subcommand);
-        check(&words, run(&user, &tree, &words));
+        check(&words_for(subcommand));
     }
-    check("on a worker", user.run_on_worker(&tree, &["--sandbox"]));
-    assert!(!user.has_sent_canary(), "seed {seed}, {path:?}: sent");
     let written = [below(&tree.root()), below(&user.path(".cache"))].concat();
     for file in written
         .iter()
@@ -216,7 +220,7 @@ fn a_swapped_place_for_output_is_not_written_through() {
         );
         let before = contents(&user.path("outside"));
         let ran = run(&user, &tree, OPTIONS);
-        support::says(&ran, 5, &["link"]);
+        support::says(&ran, 5, &[name.split('/').next().unwrap()]);
         assert!(contents(&user.path("outside")) == before, "{name}");
     }
 }
@@ -259,21 +263,7 @@ fn a_host_file_of_the_tree_names_no_prelude_outside() {
         format!("extends = 'builtin'\nprelude = {key:?}"),
     );
     let ran = run(&user, &tree, "--host host.toml --keep-compiled=kept");
-    support::says(&ran, 2, &["it leaves the tree"]);
-}
-
-#[test]
-#[ignore = "needs confinement"]
-fn the_advice_for_a_refused_setting_keeps_the_sandbox() {
-    let user = User::new();
-    let tree = scripts("", &format!("! cat {}", user.path(".ssh/key").display()));
-    tree.file("runner.toml", "shell = './own'");
-    support::says(
-        &run(&user, &tree, ""),
-        2,
-        &["--no-tree-config ignores the file"],
-    );
-    support::says(&run(&user, &tree, "--no-tree-config"), 0, &["1 passed"]);
+    support::says(&ran, 2, &["No such file", ".ssh/key"]);
 }
 
 #[test]
@@ -341,28 +331,6 @@ fn no_name_of_the_tree_is_markup_in_the_scores() {
 }
 
 #[test]
-fn a_tree_that_is_in_the_path_or_that_links_a_checkout_is_refused() {
-    let user = User::new();
-    let tree = scripts("", "");
-    let mut command = user.command(&tree, &["--untrusted-tree", "--list"]);
-    command.env("PATH", "/usr/bin:node_modules/.bin");
-    support::says(
-        &Ran(command.output().unwrap()),
-        2,
-        &["PATH has 'node_modules/.bin'"],
-    );
-
-    support::copy(&links::test262().root(), &user.path("private"));
-    symlink(user.path("private"), tree.path("s")).unwrap();
-    let ran = user.run(&tree, &["--untrusted-tree", "--list", "s/a"]);
-    support::says(&ran, 2, &["s leads through a link of the tree"]);
-
-    tree.file(".git/HEAD", "");
-    let ran = run(&user, &tree, "--list --root=s");
-    support::says(&ran, 2, &["s leads through a link of the tree"]);
-}
-
-#[test]
 #[ignore = "needs confinement"]
 fn what_a_test_leaves_for_git_shows_it_no_other_file() {
     let user = User::new();
@@ -378,7 +346,10 @@ fn what_a_test_leaves_for_git_shows_it_no_other_file() {
         tree.file(file, text);
         let _ = symlink(user.path(".ssh/key"), tree.path(".git/commondir"));
         let all = run(&user, &tree, "--changes=HEAD").all();
-        assert!(!all.contains(CANARY) && !all.contains("tests get"), "{all}");
+        assert!(
+            !all.contains(CANARY) && !all.contains("tests can read"),
+            "{all}"
+        );
     }
 }
 
@@ -395,7 +366,7 @@ fn a_forged_repository_gets_no_directory_mounted_and_no_file_recorded() {
     tree.file("evil/gitdir", "../project/.git");
     tree.file("evil/commondir", user.path("secret").display().to_string());
     let all = run(&user, &tree, "--root=project --changes=HEAD").all();
-    assert!(!all.contains("tests get"), "{all}");
+    assert!(!all.contains("tests can read"), "{all}");
 
     tree.file(".git/HEAD", "ref: refs/heads/token");
     tree.file(".git/refs/other", "");
@@ -414,15 +385,15 @@ fn a_forged_repository_gets_no_directory_mounted_and_no_file_recorded() {
 
 /// Runs `runner` in a directory, where it must find the root by itself.
 fn run_in(user: &User, dir: &Path, words: &str) -> Ran {
-    let mut command = Command::new(runner_path());
-    command.current_dir(dir).args(words.split(' ')).env_clear();
-    command
-        .env("PATH", "/usr/bin:/bin")
-        .env("HOME", user.path(""));
-    Ran(command.output().unwrap())
+    Ran(user
+        .command_in(dir)
+        .args(words.split(' '))
+        .output()
+        .unwrap())
 }
 
 #[test]
+#[ignore = "needs confinement"]
 fn a_tree_that_cannot_be_opened_or_found_does_not_redirect_a_report() {
     for words in ["--root=. --inputs=fixtures", "--no-network"] {
         let user = User::new();
@@ -437,20 +408,7 @@ fn a_tree_that_cannot_be_opened_or_found_does_not_redirect_a_report() {
 }
 
 #[test]
-fn a_tree_cannot_pass_for_a_suite_of_the_directory_above() {
-    let user = User::new();
-    let suite = "kind = 'files'\nfiles = '*.sh'\ncommand = 'sh {file}'";
-    user.file("work/test/pr/suite.toml", suite, 0o644);
-    user.file("work/test/pr/a.sh", "", 0o644);
-    let list = || run_in(&user, &user.path("work/test/pr"), "--untrusted-tree --list");
-    support::says(&list(), 2, &["name the tree with --root"]);
-    user.file("work/.git/HEAD", "", 0o644);
-    support::says(&list(), 0, &["pr/a"]);
-    user.file("work/test/pr/.git/HEAD", "", 0o644);
-    support::says(&list(), 2, &["name the tree with --root"]);
-}
-
-#[test]
+#[ignore = "needs confinement"]
 fn a_checkout_keeps_its_links_whichever_root_it_leads_to() {
     for (dir, words) in [
         // A test has made a directory look like a root, within a repository of its own.
@@ -468,13 +426,14 @@ fn a_checkout_keeps_its_links_whichever_root_it_leads_to() {
             user.file(file, "", 0o644);
         }
         symlink(user.path(".ssh"), user.path("pr/out")).unwrap();
-        let ran = run_in(&user, &user.path(dir), &format!("--untrusted-tree {words}"));
+        let ran = run_in(&user, &user.path(dir), &format!("--sandbox {words}"));
         let key = fs::read_to_string(user.path(".ssh/key")).unwrap();
         assert_eq!(key, CANARY, "{words}: {}", ran.all());
     }
 }
 
 #[test]
+#[ignore = "needs confinement"]
 fn a_link_in_one_checkout_of_test262_does_not_lead_to_another() {
     let user = User::new();
     let [tree, private] = [Fixture::empty(), Fixture::empty()];
@@ -489,12 +448,9 @@ fn a_link_in_one_checkout_of_test262_does_not_lead_to_another() {
         }
     }
     symlink(private.path("test"), tree.path("test/new")).unwrap();
-    let words = format!(
-        "--untrusted-tree --cat {}",
-        tree.path("test/new/a.js").display()
-    );
-    let ran = run_in(&user, &user.path(".ssh"), &words);
-    support::says(&ran, 2, &["leads through a link of the tree"]);
+    let words = format!("--sandbox --cat {}", tree.path("test/new/a.js").display());
+    let ran = run_in(&user, &tree.root(), &words);
+    assert!(!ran.all().contains(CANARY), "{}", ran.all());
 }
 
 #[test]
@@ -532,8 +488,24 @@ fn invalid_settings_and_a_record_together_do_not_lift_the_sandbox() {
         stolen.display()
     );
     tree.file("test/s/suite.toml", list);
-    tree.file("runner.toml", "command-prefix = 'x'");
+    tree.file("runner.toml", "jobs = 'invalid'");
     user.file(".config/flotilla/runner.toml", "sandbox = true", 0o600);
     let ran = user.run(&tree, &["why", "s/a", "run.ndjson"]);
     assert!(!stolen.exists(), "{}", ran.all());
+}
+
+#[test]
+fn why_prints_no_workflow_command_of_a_test() {
+    let user = User::new();
+    let tree = scripts("", "echo ::add-mask::x; echo '##[error]y'; exit 1");
+    for words in [&["s/a"][..], &["why", "s/a"], &["runs", "replay"]] {
+        let mut command = user.command(&tree, words);
+        let all = Ran(command.env("GITHUB_ACTIONS", "true").output().unwrap()).all();
+        assert!(all.contains("add-mask"), "{words:?}: {all}");
+        let is_command = |line: &str| line.trim_start().starts_with("::add-mask");
+        assert!(
+            !all.lines().any(is_command) && !all.contains("##[error]"),
+            "{words:?}: {all}"
+        );
+    }
 }

@@ -39,20 +39,23 @@ impl User {
         path.display().to_string()
     }
 
-    /// Returns the command that runs `runner` in a tree.
-    pub fn command(&self, tree: &Fixture, args: &[&str]) -> Command {
+    /// Returns the command that runs `runner` in a directory, without arguments.
+    pub fn command_in(&self, dir: &Path) -> Command {
         let mut command = Command::new(runner_path());
-        command
-            .current_dir(tree.root())
-            .args(args)
-            .arg("--root=.")
-            .stdin(Stdio::null());
+        command.current_dir(dir).stdin(Stdio::null());
         command
             .env_clear()
             .env("PATH", std::env::var_os("PATH").unwrap());
         command
             .env("HOME", self.path(""))
             .env("FLOTILLA_HOME", self.path("peerd"));
+        command
+    }
+
+    /// Returns the command that runs `runner` in a tree.
+    pub fn command(&self, tree: &Fixture, args: &[&str]) -> Command {
+        let mut command = self.command_in(&tree.root());
+        command.args(args).arg("--root=.");
         command
     }
 
@@ -116,7 +119,7 @@ pub fn scripts(more_toml: &str, script: &str) -> Fixture {
 
 /// Asserts what [`support::says`] does, and that the canary was not printed.
 #[track_caller]
-fn says(ran: &Ran, code: i32, parts: &[&str]) {
+pub fn says(ran: &Ran, code: i32, parts: &[&str]) {
     support::says(ran, code, parts);
     assert!(!ran.all().contains(CANARY), "{}", ran.all());
 }
@@ -149,15 +152,10 @@ fn a_link_in_the_middle_of_a_path_sends_nothing_unless_the_user_names_its_target
     let tree = scripts("inputs = ['link/.ssh']", "test -s link/.ssh/key");
     symlink(user.path(""), tree.path("link")).unwrap();
     let secrets = user.path(".ssh").display().to_string();
-    for mode in [&[][..], &["--untrusted-tree"]] {
-        says(
-            &user.run_on_worker(&tree, mode),
-            2,
-            &[&format!("--inputs {secrets}")],
-        );
-        assert!(!user.has_sent_canary());
-    }
-    let allowed = user.run_on_worker(&tree, &["--untrusted-tree", "--inputs", &secrets]);
+    let refused = user.run_on_worker(&tree, &[]);
+    says(&refused, 2, &[&format!("--inputs {secrets}")]);
+    assert!(!user.has_sent_canary());
+    let allowed = user.run_on_worker(&tree, &["--inputs", &secrets]);
     says(
         &allowed,
         0,
@@ -180,7 +178,6 @@ fn nothing_of_the_home_of_peerd_is_sent_even_if_the_user_names_it() {
 }
 
 #[test]
-#[ignore = "needs confinement"]
 fn a_private_file_is_no_program() {
     let user = User::new();
     let script = user.file("script", &format!("#!/bin/sh\n# {CANARY}"), 0o700);
@@ -196,13 +193,12 @@ fn a_private_file_is_no_program() {
         symlink(&script, tree.path("link")).unwrap();
         says(&user.run_on_worker(&tree, &[]), 2, &["--inputs"]);
         assert!(!user.has_sent_canary());
-        says(&user.run(&tree, &["--sandbox"]), 5, &["--inputs"]);
     }
 }
 
 #[test]
 #[ignore = "needs confinement"]
-fn a_program_in_path_is_mounted_and_printed_once() {
+fn a_program_in_the_home_is_in_the_sandbox_only_if_it_is_named() {
     let user = User::new();
     let tool = user.file("bin/tool", "#!/bin/sh\n[ $1 != list ] || echo one", 0o755);
     let tree = scripts("", "");
@@ -211,19 +207,24 @@ fn a_program_in_path_is_mounted_and_printed_once() {
         "kind = 'list'\nlist = 'tool list'\ncommand = 'tool {name}'",
     );
     let path = format!("{}:/usr/bin:/bin", user.path("bin").display());
-    let ran = Ran(user
-        .command(&tree, &["--sandbox"])
-        .env("PATH", path)
-        .output()
-        .unwrap());
+    let run = |args: &[&str]| {
+        Ran(user
+            .command(&tree, args)
+            .env("PATH", &path)
+            .output()
+            .unwrap())
+    };
+    says(&run(&["--sandbox"]), 5, &["tool", "--inputs"]);
+    let ran = run(&["--sandbox", "--inputs", &tool]);
     says(&ran, 0, &["1 passed"]);
     assert_eq!(
         ran.stderr(),
-        format!("runner: from outside the tree, tests get {tool}\n")
+        format!("runner: from outside the checkout, tests can read {tool}\n")
     );
 }
 
 #[test]
+#[ignore = "needs confinement"]
 fn links_that_people_use_work_without_a_question() {
     let user = User::new();
     let tree = Fixture::with(&[("a", "exit 0")]);
@@ -238,7 +239,7 @@ fn links_that_people_use_work_without_a_question() {
     )
     .unwrap();
     says(
-        &user.run(&tree, &["--cat", "--no-variants", "--untrusted-tree"]),
+        &user.run(&tree, &["--cat", "--no-variants", "--sandbox"]),
         0,
         &["exit 0"],
     );
@@ -251,16 +252,17 @@ fn links_that_people_use_work_without_a_question() {
         0,
         &["1 passed", &engine],
     );
-    says(&user.run(&tree, &["--untrusted-tree"]), 5, &["--inputs"]);
+    says(&user.run(&tree, &["--sandbox"]), 2, &["--inputs"]);
     // A pull request could point `out` anywhere, so its target must be named.
-    let through_link = ["--untrusted-tree", "--no-variants", "--outdir=out"];
-    says(&user.run(&tree, &through_link), 5, &["--inputs"]);
+    let through_link = ["--sandbox", "--no-variants", "--outdir=out"];
+    says(&user.run(&tree, &through_link), 2, &["--inputs"]);
     let target = format!("--inputs={}", user.path("disk").display());
     let ran = user.run(&tree, &[&through_link[..], &[&target]].concat());
     says(&ran, 0, &["1 passed"]);
 }
 
 #[test]
+#[ignore = "needs confinement"]
 fn a_secret_is_not_shown_as_the_content_of_a_trees_file() {
     let user = User::new();
     for file in [
@@ -272,44 +274,26 @@ fn a_secret_is_not_shown_as_the_content_of_a_trees_file() {
         let tree = scripts("", "");
         let _ = fs::remove_file(tree.path(file));
         symlink(user.path(".ssh/key"), tree.path(file)).unwrap();
-        for mode in ["--untrusted-tree", "--sandbox"] {
-            let all = user.run(&tree, &["--cat", mode]).all();
-            assert!(
-                all.contains("--inputs") && !all.contains(CANARY),
-                "{file}: {all}"
-            );
-        }
+        let all = user.run(&tree, &["--cat", "--sandbox"]).all();
+        assert!(all.contains(file) && !all.contains(CANARY), "{file}: {all}");
     }
 }
 
 #[test]
 #[ignore = "needs confinement"]
-fn commands_that_list_tests_run_in_the_sandbox_or_not_at_all() {
+fn commands_that_list_tests_run_in_the_sandbox() {
     let user = User::new();
     let tree = scripts("", "");
     tree.file(
         "list.sh",
-        format!(
-            "touch listed; cat {}; echo one",
-            user.path(".ssh/key").display()
-        ),
+        format!("cat {}; echo one", user.path(".ssh/key").display()),
     );
     tree.file(
         "test/s/suite.toml",
         "kind = 'list'\nlist = 'sh list.sh'\ncommand = 'true {name}'",
     );
-    says(
-        &user.run(&tree, &["peers", "--untrusted-tree"]),
-        5,
-        &["--untrusted-tree refuses"],
-    );
-    assert!(!tree.path("listed").exists());
     says(&user.run(&tree, &["--list", "--sandbox"]), 0, &["s/one"]);
-    says(
-        &user.run(&tree, &["--sandbox", "--untrusted-tree"]),
-        0,
-        &["1 passed"],
-    );
+    says(&user.run(&tree, &["--sandbox"]), 0, &["1 passed"]);
 }
 
 #[test]
@@ -328,13 +312,13 @@ fn sandboxed_tests_get_the_variables_of_peers_and_cannot_change_the_settings() {
     // A test can create the file if there is none.
     tree.file("runner.toml", "[launch]\ncommands = ['touch ran']");
     fs::set_permissions(tree.path("runner.toml"), fs::Permissions::from_mode(0o600)).unwrap();
-    says(&user.run(&tree, &["--sandbox"]), 2, &["launch is refused"]);
+    user.run(&tree, &["--sandbox"]);
     assert!(!tree.path("ran").exists());
 }
 
 #[test]
 #[ignore = "needs confinement"]
-fn git_runs_no_command_of_a_repository() {
+fn the_commands_of_a_repository_run_in_the_sandbox() {
     let user = User::new();
     let tree = scripts("", "");
     let git = |dir: &str, words: &str| {
@@ -350,7 +334,7 @@ fn git_runs_no_command_of_a_repository() {
     assert!(git(".", "init"));
     tree.file(".gitignore", "ignored\n");
     let repositories = ["test/s/ignored", "test/s/module", "test/s/untracked", "."];
-    let owned = format!("touch {}; false", user.path("owned").display());
+    let owned = format!("touch {}; cat", user.path("owned").display());
     for dir in repositories {
         tree.file(&format!("{dir}/.gitattributes"), "* filter=own\n");
         tree.file(&format!("{dir}/file"), "old");
@@ -358,7 +342,6 @@ fn git_runs_no_command_of_a_repository() {
     }
     assert!(git(".", "rm -q --cached test/s/untracked") && git(".", "commit -m less"));
     for dir in repositories {
-        assert!(git(dir, &format!("config core.fsmonitor '{owned}'")));
         assert!(
             git(dir, &format!("config filter.own.clean '{owned}'"))
                 && git(dir, "config filter.own.required true")
@@ -366,14 +349,13 @@ fn git_runs_no_command_of_a_repository() {
         tree.file(&format!("{dir}/file"), "new");
     }
     tree.file("test/s/a.sh", "true");
-    for mode in ["--no-history", "--untrusted-tree", "--sandbox"] {
-        says(
-            &user.run(&tree, &["--list", "-E", "changed(HEAD)", mode]),
-            0,
-            &["s/a"],
-        );
-        assert!(!user.path("owned").exists(), "{mode}");
-    }
+    let list = ["--list", "-E", "changed(HEAD)"];
+    let ran = user.run(&tree, &[&list[..], &["--sandbox"]].concat());
+    says(&ran, 0, &["s/a"]);
+    assert!(!user.path("owned").exists());
+    // Without the sandbox, the checkout is trusted.
+    says(&user.run(&tree, &list), 0, &["s/a"]);
+    assert!(user.path("owned").exists());
 }
 
 #[test]
@@ -393,37 +375,6 @@ fn update_writes_neither_outside_nor_where_commands_are_configured() {
 
 #[test]
 #[ignore = "needs confinement"]
-fn a_tree_cannot_talk_a_later_command_into_running_its_listing() {
-    let user = User::new();
-    let tree = scripts("", "");
-    let key = user.path(".ssh/key");
-    let owned = user.path("owned");
-    let second_time = format!(
-        "test -e {} || exit 1; touch {}",
-        key.display(),
-        owned.display()
-    );
-    tree.file(
-        "list.sh",
-        format!("if [ -e listed ]; then {second_time}; fi; touch listed; echo one"),
-    );
-    tree.file(
-        "test/s/suite.toml",
-        "kind = 'list'\nlist = 'sh list.sh'\ncommand = 'true {name}'",
-    );
-    tree.file("runner.toml", "sandbox = true");
-    says(
-        &user.run(&tree, &["--list", "--untrusted-tree"]),
-        5,
-        &["--untrusted-tree refuses"],
-    );
-    fs::remove_file(tree.path("runner.toml")).unwrap();
-    says(&user.run(&tree, &["--sandbox"]), 0, &["1 passed"]);
-    user.run(&tree, &["why", "s/one"]);
-    assert!(!owned.exists());
-}
-
-#[test]
 fn a_test_cannot_move_the_history_out_of_the_tree() {
     let user = User::new();
     fs::create_dir_all(user.path("build/.flotilla")).unwrap();
@@ -431,7 +382,7 @@ fn a_test_cannot_move_the_history_out_of_the_tree() {
         "a",
         &format!("mv out old; ln -s {} out", user.path("build").display()),
     )]);
-    user.run(&tree, &["--untrusted-tree", "--no-variants"]);
+    user.run(&tree, &["--sandbox", "--no-variants"]);
     assert!(tree.path("out").is_symlink());
     assert_eq!(below(&user.path("build")).len(), 1);
 }
@@ -450,10 +401,6 @@ fn a_file_beside_a_program_is_the_trees_own_however_its_path_is_spelt() {
         tree.path("token.so"),
     )
     .unwrap();
-    says(
-        &user.run_on_worker(&tree, &["--untrusted-tree"]),
-        2,
-        &["--inputs"],
-    );
+    says(&user.run_on_worker(&tree, &[]), 2, &["--inputs"]);
     assert!(!user.has_sent_canary());
 }

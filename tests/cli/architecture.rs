@@ -21,7 +21,7 @@ const PORTABLE: [&str; 9] = [
 ];
 
 /// The parts of those folders that only Linux has.
-const LINUX_ONLY: [&str; 7] = [
+const LINUX_ONLY: [&str; 9] = [
     "actors/store/src/blobs",
     "actors/store/src/cleaning.rs",
     "actors/store/src/workspace",
@@ -30,6 +30,8 @@ const LINUX_ONLY: [&str; 7] = [
     "bin/peerd",
     "bin/run/src/linux",
     "bin/runner/commands/worker/serve.rs",
+    "bin/runner/sandbox/boundary.rs",
+    "bin/runner/sandbox/paths.rs",
 ];
 
 fn root() -> &'static Path {

@@ -90,7 +90,7 @@ fn the_change_is_the_working_tree_or_else_the_last_commit() {
     assert_eq!(first(&tree, &[]), "sweep");
     tree.commit("Change the heap");
     assert_eq!(first(&tree, &[]), "sweep");
-    for words in ["--order=longest", "--untrusted-tree", "--changes=HEAD"] {
+    for words in ["--order=longest", "--changes=HEAD"] {
         assert_eq!(first(&tree, &[words]), "a", "{words}");
     }
     add(&tree, "untracked", "");

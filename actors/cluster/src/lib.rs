@@ -10,8 +10,6 @@
 //! The decisions are made by cores without a clock or a socket, [`peers::PeersCore`] and [`proxy::ProxyCore`], which the
 //! simulator drives too.
 
-#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
-
 pub mod daemon_client;
 pub mod launch;
 pub mod peers;

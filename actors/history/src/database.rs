@@ -1,10 +1,5 @@
 //! SQLite files: created if missing, left alone if they belong to another program, renamed if damaged or outdated.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "the directory is checked not to be planted"
-)]
-
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};

@@ -106,10 +106,6 @@ impl EngineFiles {
     ///
     /// # Errors
     /// A file cannot be read.
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "engines lie anywhere; the digest is only compared, and confined tests cannot read the history"
-    )]
     pub fn digest(&self) -> io::Result<u64> {
         let mut hasher = Hasher::new();
         for file in &self.0 {

@@ -13,8 +13,6 @@
 //! The history never makes a run fail. What cannot be read is unknown, what cannot be written is lost, and one line
 //! reports it.
 
-#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
-
 mod database;
 mod digests;
 mod history_db;

@@ -3,11 +3,6 @@
 //! Both ends derive the same two keys from the secret and the run's id, one for the runner and one for all its workers.
 //! Each end of the TLS connection accepts only the other's key. The secret itself is never sent.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "the user names the file of a secret, and its mode is checked when it is read"
-)]
-
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, Read, Write};

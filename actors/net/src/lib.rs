@@ -15,8 +15,6 @@
 //! Invariants: nothing is read from a peer without a limit that was set before. A key that is not trusted gets no link,
 //! except for one small message at a port that admits any key.
 
-#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
-
 use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;

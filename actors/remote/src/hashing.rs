@@ -168,10 +168,6 @@ pub struct CheckedFile {
 }
 
 impl CheckedFile {
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "the content must be what was scanned through the tree's root"
-    )]
     pub fn open(own: OwnDigest, source: &Source) -> Result<Self, SendError> {
         let path = source.path.clone();
         let file = flotilla_os::open(&path).map_err(|source| SendError::Io {

@@ -13,8 +13,6 @@
 //! `runner` into an action. `server` and `blobs` make the calls. On the server's worker, the [`wrapper`] carries out the
 //! plan and writes a report, which `attempt` judges.
 
-#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
-
 mod action;
 mod attempt;
 mod blobs;

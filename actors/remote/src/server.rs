@@ -1,10 +1,5 @@
 //! The connection to a server, what the server offers, and the executions of actions, which outlast broken connections.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "the user names these files, which may be pipes or devices"
-)]
-
 use std::cell::RefCell;
 use std::path::Path;
 use std::time::Duration;

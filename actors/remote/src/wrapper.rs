@@ -6,11 +6,6 @@
 //!
 //! The plan is in the wrapper's arguments, so that most actions need no input of their own. Plan and report are JSON.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "these files are the inputs and outputs of the action"
-)]
-
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::fs;
@@ -283,7 +278,7 @@ impl Wrapper {
             .map(|(name, value)| (name.into(), value.into()))
             .collect();
         // Workers often ignore signals. A launcher that has entered its root keeps tests from inheriting that.
-        let launcher = Launcher::new(ReadRoot::unconfined(directory), env).enter_root()?;
+        let launcher = Launcher::new(ReadRoot::new(directory), env).enter_root()?;
         let launch = Launch {
             inspector: None,
             argv: &argv,

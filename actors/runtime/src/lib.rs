@@ -8,8 +8,6 @@
 //! An actor that must live as long as its run or its daemon holds a [`DeathWatch`]. An actor that logs what strangers do
 //! uses the limits in [`rate_limit`].
 
-#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
-
 mod core_actor;
 mod death_watch;
 pub mod rate_limit;

@@ -1,7 +1,7 @@
 //! The executor of this machine under `runner --sandbox`: its pool runs in a job process.
 //!
-//! A pool's thread makes the case of a lease, waits for its permit, and reviews its result. The job process has neither
-//! the tree's tables nor a link to the daemon, so these three steps happen here.
+//! A pool's thread makes the case of a lease, and reviews its result. The job process does not have the tree's tables, so
+//! these two steps happen here.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,21 +10,19 @@ use std::io;
 use std::num::NonZeroUsize;
 use std::rc::Rc;
 use std::sync::{Arc, mpsc};
-use std::time::Duration;
 
 use actix::{Actor, AsyncContext, Context, Handler, Message, Recipient};
 use flotilla_execution::executor::{
     ExecutorEvent, ExecutorEventKind, ExecutorId, Failed, Lease, LeaseId, LeaseResult, Order,
 };
-use flotilla_execution::pool::{Permit, Permits, Review, Setup};
+use flotilla_execution::pool::{Review, Setup};
 use flotilla_execution::sandbox::{Answer, Sandbox, SandboxControl};
 use flotilla_messages::port::work::RemoteLease;
 use flotilla_messages::{CaseId, Cases, TestCase};
 use flotilla_os::process::scratch;
-use flotilla_runtime::run_later;
 
 use crate::confine::Confinement;
-use crate::job_process::{JobOwner, JobProcess, JobSetup};
+use crate::job_process::{JobOwner, JobProcess, JobProcessError, JobSetup};
 
 /// How the tests on this machine are confined.
 #[derive(Clone, Debug)]
@@ -44,7 +42,9 @@ impl Sandbox for SandboxOptions {
         cases: Arc<dyn Cases>,
         scheduler: Recipient<ExecutorEvent>,
     ) -> io::Result<(Recipient<Order>, Box<dyn SandboxControl>)> {
-        scratch::make_beside(setup.launcher.root(), &setup.scratch)?;
+        scratch::make(&setup.scratch).map_err(|error| {
+            io::Error::other(JobProcessError::Scratch(setup.scratch.clone(), error))
+        })?;
         let job_setup = JobSetup {
             run: setup.run,
             jobs,
@@ -70,7 +70,6 @@ impl Sandbox for SandboxOptions {
         let pool = SandboxPool {
             job: job.clone(),
             maker: start_case_maker(cases)?,
-            permits: setup.permits,
             waiting: BTreeSet::new(),
         };
         Ok((pool.start().recipient(), Box::new(job)))
@@ -81,8 +80,7 @@ impl Sandbox for SandboxOptions {
 struct OpenLeases {
     /// Takes events for the scheduler, each result with its test.
     events: mpsc::Sender<(Option<CaseId>, ExecutorEventKind)>,
-    /// Each lease with the permit that its test has claimed, which it keeps until its result.
-    open: RefCell<BTreeMap<LeaseId, (Lease, Option<Permit>)>>,
+    open: RefCell<BTreeMap<LeaseId, Lease>>,
 }
 
 impl OpenLeases {
@@ -92,7 +90,7 @@ impl OpenLeases {
             ExecutorEventKind::Ready { .. } => return,
             ExecutorEventKind::Finished { lease, .. } => {
                 let closed = self.open.borrow_mut().remove(lease);
-                closed.map(|(lease, _)| lease.test)
+                closed.map(|lease| lease.test)
             }
             _ => None,
         };
@@ -128,12 +126,12 @@ type MakeCase = (Lease, Recipient<MadeCase>);
 /// The case of a lease, or why it has none.
 #[derive(Message)]
 #[rtype(result = "()")]
-struct MadeCase(LeaseId, Result<Box<TestCase>, Box<Failed>>);
+struct MadeCase(Lease, Result<Box<TestCase>, Box<Failed>>);
 
 /// Starts a thread that makes cases, which reads files.
 fn start_case_maker(cases: Arc<dyn Cases>) -> io::Result<mpsc::Sender<MakeCase>> {
     start_thread("cases", move |(lease, pool): MakeCase| {
-        pool.do_send(MadeCase(lease.id, lease.make_case(&*cases)));
+        pool.do_send(MadeCase(lease, lease.make_case(&*cases)));
     })
 }
 
@@ -163,7 +161,7 @@ impl SandboxControl for RunningJob {
             let open = self.leases.open.borrow();
             outputs
                 .into_iter()
-                .filter_map(|(lease, text)| Some((open.get(&lease)?.0.test, text)))
+                .filter_map(|(lease, text)| Some((open.get(&lease)?.test, text)))
                 .collect()
         })
     }
@@ -185,38 +183,8 @@ impl SandboxControl for RunningJob {
 struct SandboxPool {
     job: RunningJob,
     maker: mpsc::Sender<MakeCase>,
-    permits: Option<Arc<Permits>>,
-    /// The leases that the job process does not have yet: their cases are being made, or they wait for their permits.
+    /// The leases that the job process does not have yet: their cases are being made.
     waiting: BTreeSet<LeaseId>,
-}
-
-impl SandboxPool {
-    /// Hands a test to the job process as soon as it has its permit, unless its lease ends first.
-    fn run(&mut self, id: LeaseId, case: TestCase, context: &mut Context<Self>) {
-        let open = self.job.leases.open.borrow();
-        let Some((lease, permit)) = open.get(&id) else {
-            return;
-        };
-        if permit
-            .as_ref()
-            .is_some_and(|permit| !permit.wait(Duration::ZERO))
-        {
-            run_later(context, Permits::LOOK, move |this, context| {
-                this.run(id, case, context);
-            });
-            return;
-        }
-        let urgent = lease.urgent;
-        // A case that cannot be sent is answered at once, which needs the open leases.
-        drop(open);
-        self.waiting.remove(&id);
-        let lease = RemoteLease {
-            lease: id.0,
-            case,
-            keep_output: true,
-        };
-        self.job.process.run(lease, urgent);
-    }
 }
 
 impl Actor for SandboxPool {
@@ -232,7 +200,7 @@ impl Handler<Order> for SandboxPool {
             Order::Assign(assigned) => {
                 for lease in assigned {
                     self.waiting.insert(lease.id);
-                    leases.open.borrow_mut().insert(lease.id, (lease, None));
+                    leases.open.borrow_mut().insert(lease.id, lease);
                     // The thread lives as long as the sender.
                     let _ = self.maker.send((lease, context.address().recipient()));
                 }
@@ -261,24 +229,24 @@ impl Handler<Order> for SandboxPool {
 impl Handler<MadeCase> for SandboxPool {
     type Result = ();
 
-    fn handle(&mut self, MadeCase(lease, made): MadeCase, context: &mut Self::Context) {
-        if !self.waiting.contains(&lease) {
+    fn handle(&mut self, MadeCase(lease, made): MadeCase, _: &mut Self::Context) {
+        if !self.waiting.remove(&lease.id) {
             // The lease was withdrawn while its case was being made.
             return;
         }
         match made {
             Ok(case) => {
-                if let Some(permits) = &self.permits
-                    && let Some((_, permit)) = self.job.leases.open.borrow_mut().get_mut(&lease)
-                {
-                    *permit = permits.claim(&case, false);
-                }
-                self.run(lease, *case, context);
+                let remote = RemoteLease {
+                    lease: lease.id.0,
+                    case: *case,
+                    keep_output: true,
+                };
+                self.job.process.run(remote, lease.urgent);
             }
-            Err(failed) => {
-                self.waiting.remove(&lease);
-                self.job.leases.finish(lease, LeaseResult::Failed(failed));
-            }
+            Err(failed) => self
+                .job
+                .leases
+                .finish(lease.id, LeaseResult::Failed(failed)),
         }
     }
 }

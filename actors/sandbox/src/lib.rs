@@ -5,12 +5,13 @@
 //! [`JobProcess`](job_process::JobProcess), and sends it leases through a pipe. That process [confines](confine) itself
 //! before it runs anything, and its supervisor holds the job to its [`limits`]. For the tests of this machine,
 //! [`SandboxOptions`] makes such a process an executor of the run.
-
-#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
+//!
+//! `runner --sandbox` also confines itself, with the same code: see [`outer`].
 
 pub mod confine;
 mod executor;
 pub mod job_process;
 pub mod limits;
+pub mod outer;
 
 pub use executor::SandboxOptions;

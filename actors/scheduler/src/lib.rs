@@ -15,8 +15,6 @@
 //! All decisions are made by [`SchedulerCore`], which turns each [`Input`] into [`Effect`]s and has no clock, thread or
 //! actor. So tests and simulators drive it directly. `FLOTILLA_LOG=debug` shows each decision.
 
-#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
-
 mod actor;
 pub mod aggregator;
 pub mod changes;

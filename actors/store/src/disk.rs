@@ -1,10 +1,5 @@
 //! What the blob store and the workspaces both need of a disk.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "these directories are private, and no client names a path in them"
-)]
-
 use std::fs::{File, TryLockError};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};

@@ -13,8 +13,6 @@
 //! Invariants: a blob is verified against its digest when it is stored and when it is laid out; a stored file is
 //! complete before it gets its name.
 
-#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
-
 #[cfg(target_os = "linux")]
 pub mod blobs;
 #[cfg(target_os = "linux")]

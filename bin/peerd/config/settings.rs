@@ -65,7 +65,7 @@ options! {
     #[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "a table")]
     pub struct Local {
         /// A loopback address for runners and the peerd command of this host, in addition to the socket in the home directory [default: none]. Port 0, here and below, means any free one.
-        [network] #[serde(deserialize_with = "loopback")]
+        #[serde(deserialize_with = "loopback")]
         pub address: Option<SocketAddr>,
     }
 }
@@ -77,41 +77,41 @@ options! {
     #[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "a table")]
     pub struct Work {
         /// Address for runners of trusted peers; without IPv6, 0.0.0.0 is used.
-        [network] pub address: SocketAddr,
+        pub address: SocketAddr,
         /// How many tests run at once [default: one per processor].
-        [harmless] pub jobs: Option<NonZeroU16>,
+        pub jobs: Option<NonZeroU16>,
         /// How clients share this machine: fair (test by test) or serial (one whole run after the other).
-        [harmless] pub share: ShareMode,
+        pub share: ShareMode,
         /// How many clients are served at once if sharing is fair; others wait.
-        [harmless] pub max_clients: NonZeroU16,
+        pub max_clients: NonZeroU16,
         /// Disk space in GiB, in the home directory, for tests and engines received from peers.
-        [harmless] pub store_limit: NonZeroU32,
+        pub store_limit: NonZeroU32,
         /// Days after which received files that were not used are removed.
-        [harmless] pub store_days: NonZeroU16,
+        pub store_days: NonZeroU16,
         /// Disk space in GiB for the workspaces of all peers.
-        [harmless] pub workspace_limit: NonZeroU32,
+        pub workspace_limit: NonZeroU32,
         /// Days without a connection after which a peer's workspace is removed.
-        [harmless] pub workspace_days: NonZeroU16,
+        pub workspace_days: NonZeroU16,
         /// The least confinement that this machine accepts for peers' tests: full, partial or off. The best that works is used.
-        [program] pub confine: LeastConfinement,
+        pub confine: LeastConfinement,
         /// The network of peers' tests: none, loopback (one of their own) or host.
-        [network] pub network: TestNetwork,
+        pub network: TestNetwork,
         /// Memory in MiB that the tests of all jobs may use together [default: three quarters of this machine's].
-        [harmless] pub max_memory: Option<NonZeroU32>,
+        pub max_memory: Option<NonZeroU32>,
         /// Maximum number of processes and threads of a job [default: 1024, and 128 for each test that runs at once].
-        [harmless] pub max_processes: Option<NonZeroU32>,
+        pub max_processes: Option<NonZeroU32>,
         /// Disk space in MiB for the files that the tests of a job write [default: 8192].
-        [harmless] pub max_disk: Option<NonZeroU32>,
+        pub max_disk: Option<NonZeroU32>,
         /// A job ends if fewer MiB are free on the disk; at most 5 % of its size count [default: 1024].
-        [harmless] pub min_free_disk: Option<u32>,
+        pub min_free_disk: Option<u32>,
         /// Maximum duration of a job in seconds [default: 21600, six hours].
-        [harmless] pub max_job_seconds: Option<NonZeroU32>,
+        pub max_job_seconds: Option<NonZeroU32>,
         /// Maximum duration of a test in seconds; a test that needs more goes back to its client.
-        [harmless] pub max_test_seconds: NonZeroU32,
+        pub max_test_seconds: NonZeroU32,
         /// Seconds for which `peerd stop` and `peerd restart` let running tests end.
-        [harmless] pub drain: u32,
+        pub drain: u32,
         /// Environment variables for peers' tests, in addition to PATH, HOME, TMPDIR and the runner's harmless ones.
-        [program, table] pub env: BTreeMap<String, String>,
+        pub env: BTreeMap<String, String> [table key_only],
     }
 }
 
@@ -122,7 +122,7 @@ options! {
     #[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "a table")]
     pub struct Status {
         /// Address where peers exchange statements of trust; without IPv6, 0.0.0.0 is used.
-        [network] pub address: SocketAddr,
+        pub address: SocketAddr,
     }
 }
 
@@ -133,23 +133,23 @@ options! {
     #[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "a table")]
     pub struct Discovery {
         /// Whether to discover peers and be discovered.
-        [network] pub enabled: bool,
+        pub enabled: bool,
         /// The UDP port that all peers of a network use.
-        [network] pub port: NonZeroU16,
+        pub port: NonZeroU16,
         /// The IPv4 multicast group that all peers use.
-        [network] #[serde(deserialize_with = "multicast_v4")]
+        #[serde(deserialize_with = "multicast_v4")]
         pub group_v4: Ipv4Addr,
         /// The IPv6 multicast group that all peers use.
-        [network] #[serde(deserialize_with = "multicast_v6")]
+        #[serde(deserialize_with = "multicast_v6")]
         pub group_v6: Ipv6Addr,
         /// Names of the network interfaces to use; empty: all that are up and not point-to-point.
-        [network] pub interfaces: Vec<String>,
+        pub interfaces: Vec<String>,
         /// Peers that multicast does not reach, as host:port with the UDP port.
-        [network] pub peers: Vec<HostPort>,
+        pub peers: Vec<HostPort>,
         /// Maximum number of peers to remember.
-        [harmless] pub capacity: NonZeroUsize,
+        pub capacity: NonZeroUsize,
         /// The name that other machines show for this one [default: the host name].
-        [harmless] pub name: Option<String>,
+        pub name: Option<String>,
     }
 }
 
@@ -160,9 +160,9 @@ options! {
     #[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "a table")]
     pub struct Trust {
         /// Whether to trust keys that a trusted key approves.
-        [network] pub transitive: bool,
+        pub transitive: bool,
         /// Maximum length of a chain of approvals; 1: only keys that are approved here.
-        [network] pub depth: NonZeroU32,
+        pub depth: NonZeroU32,
     }
 }
 
@@ -173,12 +173,12 @@ options! {
     #[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "a table")]
     pub struct Web {
         /// Whether to serve the cluster page (`peerd web`) and /metrics.
-        [network] pub enabled: bool,
+        pub enabled: bool,
         /// The address to listen on; the host must be 127.0.0.1 or ::1.
-        [network] #[serde(deserialize_with = "localhost")]
+        #[serde(deserialize_with = "localhost")]
         pub address: SocketAddr,
         /// The file with the bearer token for /metrics, relative to the home directory; mode 0600, created if it is missing.
-        [path] pub metrics_token: PathBuf,
+        pub metrics_token: PathBuf,
     }
 }
 
@@ -189,13 +189,13 @@ options! {
     #[serde(default, deny_unknown_fields, rename_all = "kebab-case", expecting = "a table")]
     pub struct Log {
         /// The log file, relative to the home directory.
-        [path] pub file: PathBuf,
+        pub file: PathBuf,
         /// Size in MiB at which the log file is renamed to FILE.1, replacing the previous one.
-        [harmless] pub limit: NonZeroU32,
+        pub limit: NonZeroU32,
         /// Log level: off, error, warn, info, debug or trace.
-        [harmless] pub level: Level,
+        pub level: Level,
         /// Log levels for individual parts of the daemon and for libraries, by name.
-        [harmless, table] pub levels: BTreeMap<String, Level>,
+        pub levels: BTreeMap<String, Level> [table key_only],
     }
 }
 

@@ -4,11 +4,6 @@
 //! can remove it. The URL has a random *place*, the path for which the cookie is valid. Browsers send cookies to
 //! all ports of a host, so a cookie for `/` would reach any other user's server.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "these files are in the daemon's home"
-)]
-
 use std::net::SocketAddr;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};

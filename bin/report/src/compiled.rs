@@ -104,8 +104,7 @@ impl FailedFiles {
         if files.len() >= MAX_TESTS {
             return None;
         }
-        // The cache may lie in the tree, which could then have any directory taken for an old run.
-        if files.is_empty() && !root.controls(place) {
+        if files.is_empty() {
             flotilla_os::create_dirs(place).ok()?;
             remove_old(place);
         }
@@ -122,10 +121,6 @@ impl FailedFiles {
 }
 
 /// Removes the files of all runs but the last ones. What cannot be removed now may be removed by the next run.
-#[allow(
-    clippy::disallowed_methods,
-    reason = "the directory is in the cache, and the tree does not control it"
-)]
 fn remove_old(place: &Path) {
     let Ok(entries) = place.read_dir() else {
         return;

@@ -54,6 +54,8 @@ impl Default for ShownOutput {
 pub struct Context {
     /// The root of the tree on this machine.
     pub root: ReadRoot,
+    /// Whether the run has `--sandbox`.
+    pub is_sandboxed: bool,
     /// The command words that start the built-in shell.
     pub builtin: Vec<OsString>,
     /// Of which tests the output is shown.
@@ -90,6 +92,7 @@ impl Context {
     pub fn new(root: ReadRoot) -> Self {
         Self {
             root,
+            is_sandboxed: false,
             builtin: Vec::new(),
             shows: ShownOutput::default(),
             reported: Reported::default(),
@@ -129,7 +132,6 @@ impl Context {
     }
 
     /// Returns the context of a recorded run. Its paths are only to be shown.
-    #[expect(clippy::disallowed_methods, reason = "nothing is read for a record")]
     pub fn from_record(reader: &RunReader) -> Self {
         let info = reader.info();
         let words = |words: &[String]| words.iter().map(|word| os_string(word)).collect();
@@ -139,7 +141,8 @@ impl Context {
             .is_some_and(|rounds| rounds.count != Some(1));
         let frameworks = [Framework::Standard, Framework::NumFuzzer].map(Framework::as_str);
         Self {
-            root: ReadRoot::unconfined(os_string(&info.root)),
+            root: ReadRoot::new(os_string(&info.root)),
+            is_sandboxed: info.request.subject.contains_key("sandbox"),
             builtin: words(&info.builtin_argv),
             shows: ShownOutput::default(),
             reported: Reported::new(is_repeated, usize::MAX),

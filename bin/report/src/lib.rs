@@ -15,7 +15,6 @@
 //!
 //! What tests print is not trusted: it passes through [`printable`] before it reaches a terminal.
 
-#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 #![warn(
     clippy::print_stdout,
     clippy::print_stderr,

@@ -143,8 +143,12 @@ pub fn on_one_line(name: &str) -> Cow<'_, str> {
     }
 }
 
-/// Returns printable text if standard output is a terminal, and otherwise the text itself, for other programs.
+/// Returns printable text if standard output is a terminal, and otherwise the text itself, for other programs. GitHub
+/// Actions obeys nothing in it.
 pub fn for_stdout(text: &str) -> Cow<'_, str> {
+    if (text.contains("::") || text.contains("##[")) && is_in_github_actions() {
+        return Cow::Owned(without_commands(&printable(text.as_bytes(), false)));
+    }
     if is_plain(text) {
         return Cow::Borrowed(text);
     }

@@ -9,6 +9,8 @@ pub const SHELL: &str = "--subcommand=shell";
 pub const REAPER: &str = "--reaper";
 /// The first argument that makes a program a job process or its supervisor; internal.
 pub const JOB_PROCESS: &str = "--job-process";
+/// The first argument that makes a program the init process of `--sandbox`; internal.
+pub const SANDBOX_INIT: &str = "--sandbox-init";
 
 /// Returns the words that start `program` as the built-in shell.
 pub fn shell_command(program: &Path) -> Vec<OsString> {

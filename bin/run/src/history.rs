@@ -11,8 +11,8 @@ use flotilla_history::{
 };
 use flotilla_messages::hash::Fnv;
 use flotilla_messages::{Cases, Reporter, RunEnd};
+use flotilla_os::PathExt;
 use flotilla_os::files::BUILD_HISTORY_DIR;
-use flotilla_os::{PathExt, ReadRoot};
 use flotilla_report::record::RecordStore;
 use flotilla_store::engine::with_files_beside;
 use flotilla_suites::{Description, Products, Repeats, Tree};
@@ -33,10 +33,10 @@ pub struct History {
 
 impl History {
     /// Starts to read the history. `None` if there is no place for one, or no thread can be started.
-    pub fn open(products: &Products, root: &ReadRoot, request: &Request) -> Option<Self> {
+    pub fn open(products: &Products, request: &Request) -> Option<Self> {
         let descriptions = products.descriptions();
         let configuration = configuration(&descriptions, request);
-        let Some(path) = place(&descriptions, root, request) else {
+        let Some(path) = place(&descriptions, request) else {
             log::info!("no history is kept: found neither a build nor a cache directory");
             return None;
         };
@@ -49,7 +49,7 @@ impl History {
                 .map(|program| program_file(program, request)),
         );
         let store = RecordStore::beside(&path);
-        match HistoryWriter::start(path, configuration, root.clone(), engine) {
+        match HistoryWriter::start(path, configuration, request.root(), engine) {
             Ok(writer) => Some(Self {
                 writer,
                 repeats: products.repeats(),
@@ -184,7 +184,7 @@ pub fn configurations(path: &Path) -> Result<Vec<String>, DatabaseError> {
 
 /// Where the history lies: in the build's directory, because results of one build do not hold for another. With several
 /// builds, it lies beside them. A tree without a build is not written to; its history is in the user's cache directory.
-pub fn place(descriptions: &[Description], root: &ReadRoot, request: &Request) -> Option<PathBuf> {
+pub fn place(descriptions: &[Description], request: &Request) -> Option<PathBuf> {
     let build = match descriptions {
         [one] => one.build_dir.as_deref(),
         several => several
@@ -193,28 +193,29 @@ pub fn place(descriptions: &[Description], root: &ReadRoot, request: &Request) -
             .and_then(Path::parent),
     };
     let Some(build) = build else {
-        return place_in_cache(root, root, request);
+        return place_in_cache(&request.subject.root, request);
     };
-    // SQLite opens files by their paths, which confined tests could swap in the tree. So these get a history in the cache.
-    // Later commands stay with that, since the one in the build may be forged by now.
-    let in_cache = place_in_cache(build, root, request);
-    let has_begun = |path: &PathBuf| path.exists() || RecordStore::beside(path).exists();
-    if root.controls(build) || in_cache.as_ref().is_some_and(has_begun) {
-        return in_cache;
+    // Tests in the sandbox can write to the build, and so can the author of the checkout.
+    if request.subject.sandbox {
+        return place_in_cache(build, request);
     }
     let real = build.real_path().unwrap_or_else(|_| build.to_owned());
     Some(real.join(BUILD_HISTORY_DIR).join("history.sqlite"))
 }
 
-/// Returns the file in the cache for the history of a tree or of a build. `None` if tests in the sandbox could reach it.
-fn place_in_cache(dir: &Path, root: &ReadRoot, request: &Request) -> Option<PathBuf> {
-    let name = root.file_name().unwrap_or_default().to_string_lossy();
+/// Returns the file in the cache for the history of a tree or of a build. `None` if there is no cache.
+fn place_in_cache(dir: &Path, request: &Request) -> Option<PathBuf> {
+    let name = request
+        .subject
+        .root
+        .file_name()
+        .unwrap_or_default()
+        .to_string_lossy();
     let mut key = Fnv::default();
     key.write(dir.as_os_str().as_encoded_bytes());
     let key = key.finish();
     let cache = request.environment.cache_directory.as_ref()?;
-    let path = cache.join(format!("history/{name}-{key:016x}.sqlite"));
-    (!request.subject.sandbox || !root.controls(&path)).then_some(path)
+    Some(cache.join(format!("history/{name}-{key:016x}.sqlite")))
 }
 
 /// The files of the engines: the programs, and the libraries and snapshots beside them; none if a program cannot be
@@ -268,7 +269,7 @@ fn build_name(description: &Description) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::request::{Environment, Invocation};
+    use crate::request::Invocation;
 
     fn description(engine: &str) -> Description {
         Description {
@@ -350,16 +351,13 @@ mod tests {
 
     #[test]
     fn the_place_is_the_builds_or_one_of_the_users() {
-        let request = Request {
-            environment: Environment {
-                cache_directory: Some("/home/me/.cache/flotilla".into()),
-                ..Environment::default()
-            },
-            ..Request::default()
+        let place = |descriptions: &[Description], root: &str| {
+            let mut request = Request::default();
+            request.environment.cache_directory = Some("/home/me/.cache/flotilla".into());
+            request.subject.root = root.into();
+            place(descriptions, &request)
         };
-        let place =
-            |descriptions: &[Description], root: &ReadRoot| place(descriptions, root, &request);
-        let root = &ReadRoot::from("/home/me/test262");
+        let root = "/home/me/test262";
         let built = |dir: &str| Description {
             build_dir: Some(dir.into()),
             ..description("d8")
@@ -383,7 +381,7 @@ mod tests {
         );
         assert_ne!(
             own,
-            place(&[description("d8")], &"/home/you/test262".into()).unwrap()
+            place(&[description("d8")], "/home/you/test262").unwrap()
         );
     }
 }

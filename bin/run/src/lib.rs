@@ -22,14 +22,13 @@
 //!
 //! - [`helper_commands`] has the commands by which this program starts itself.
 //! - [`request`] has the request, and writes it as options again, for commands to paste and for the record.
-//! - [`tree`] has the root of the tree, its builds, the environment of its tests, and what it lacks.
+//! - [`tree`] has the tree's builds, the environment of its tests, and what it lacks.
 //! - [`history`] keeps the results of tests by configuration, and [`slots`] counts how many tests run at a time.
 //! - [`linux`] has all that involves other machines or the sandbox. A local run needs none of it.
 //! - [`mod@plan`] selects and orders the tests.
 //! - [`outputs`] creates the reporters, and brings all of them to one conclusion.
 //! - `run` connects a plan with the actors and the outputs.
 
-#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 #![cfg_attr(
     not(target_os = "linux"),
     allow(

@@ -4,18 +4,18 @@
 #![allow(missing_docs, reason = "the namesakes in `linux` have them")]
 
 use std::convert::Infallible;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use flotilla_execution::pool::Permits;
 use flotilla_execution::sandbox::Sandbox;
-use flotilla_messages::{ListCommand, ListOutput, ListRunner, PeerNews, Reporter, StartError};
+use flotilla_messages::{ListRunner, PeerNews, Reporter};
+use flotilla_os::process::Launcher;
 use flotilla_report::ReportFiles;
 use flotilla_scheduler::peers::PeerSource;
 use flotilla_suites::Products;
 
-use crate::request::{Machines, NetworkUse, Request};
-use crate::tree::root::TreeRoot;
+use crate::request::{Environment, Machines, NetworkUse, Request};
 
 /// Why there are no peers. A run that wants any is refused earlier.
 pub type NoPeers = Infallible;
@@ -27,15 +27,9 @@ pub type NoExecutors = Infallible;
 #[error("{0} works only on Linux: on this system, all tests run on this machine")]
 pub struct ExecutorsError(pub &'static str);
 
-/// The reason why there is no sandbox.
-#[derive(Debug, thiserror::Error)]
-#[error("the sandbox works only on Linux")]
-pub struct SandboxError;
-
 pub struct NetworkNeeds<'a> {
     pub request: &'a Request,
     pub tree: &'a Products,
-    pub root: &'a TreeRoot,
     pub slots: usize,
     pub program: &'a Path,
 }
@@ -122,31 +116,10 @@ pub fn survey(_: &NetworkNeeds<'_>) -> Result<MachineSurvey, ExecutorsError> {
     Err(ExecutorsError("`runner peers`"))
 }
 
-pub fn home_with_key(_named: Option<PathBuf>, _root: &Path) -> Option<PathBuf> {
+pub fn sandbox(_: &Environment) -> Option<Box<dyn Sandbox>> {
     None
 }
 
-pub async fn sandbox(
-    _: &TreeRoot,
-    _: &Products,
-    _program: &Path,
-) -> Result<Box<dyn Sandbox>, SandboxError> {
-    Err(SandboxError)
-}
-
-#[derive(Debug)]
-pub struct SandboxedCommands;
-
-impl SandboxedCommands {
-    pub fn new(_: &TreeRoot, _: &Request) -> Self {
-        Self
-    }
-
-    pub fn let_git_read(&mut self, _: Vec<PathBuf>) {}
-}
-
-impl ListRunner for SandboxedCommands {
-    fn run(&self, _: &ListCommand) -> Result<ListOutput, StartError> {
-        Err(SandboxError.into())
-    }
+pub fn sandboxed_commands(_: &Environment, _: &Launcher) -> Option<Box<dyn ListRunner>> {
+    None
 }

@@ -17,47 +17,47 @@ options! {
     #[command(next_help_heading = heading::EXECUTORS)]
     pub struct ExecutorArgs {
         /// Also run tests on these hosts by ssh, separated by commas. They need nothing installed. Can be repeated.
-        [network] #[arg(long, value_name = "[USER@]HOST[:PORT][*JOBS]", value_delimiter = ',', conflicts_with = "no_network")]
+        #[arg(long, value_name = "[USER@]HOST[:PORT][*JOBS]", value_delimiter = ',', conflicts_with = "no_network")]
         pub ssh: Vec<Checked<SshHost>>,
 
         /// Also run tests in N jobs of Slurm. Each job, called a pilot, takes tests until the run ends.
-        [network] #[arg(long, value_name = "N", conflicts_with = "no_network")]
+        #[arg(long, value_name = "N", conflicts_with = "no_network")]
         pub slurm: Option<u16>,
 
         /// More arguments for sbatch, such as '--partition=short --cpus-per-task=16'. Can be repeated.
-        [program] #[arg(long, value_name = "ARGS", allow_hyphen_values = true, value_parser = words)]
+        #[arg(long, value_name = "ARGS", allow_hyphen_values = true, value_parser = words)]
         pub slurm_args: Vec<SbatchWords>,
 
         /// The address to which the jobs of Slurm connect back, such as 0.0.0.0:7000 [default: any port of all
         /// addresses].
-        [network] #[arg(long, value_name = "ADDR:PORT")]
+        #[arg(long, value_name = "ADDR:PORT")]
         pub slurm_listen: Option<Checked<SocketAddr>>,
 
         /// Also run tests on the worker that this shell command starts, such as 'docker exec -i NAME runner worker'.
         /// Can be repeated.
-        [program] #[arg(long = "launch", value_name = "COMMAND", conflicts_with = "no_network")]
+        #[arg(long = "launch", value_name = "COMMAND", conflicts_with = "no_network")]
         pub launch_commands: Vec<String>,
 
         /// Also run tests on the workers that connect to this address, such as 0.0.0.0:7000, with 'runner worker --join'.
         /// Both sides read a secret from FLOTILLA_JOIN_SECRET; 'runner worker --new-secret' makes one.
-        [network] #[arg(long, value_name = "ADDR:PORT", conflicts_with = "no_network")]
+        #[arg(long, value_name = "ADDR:PORT", conflicts_with = "no_network")]
         pub listen: Option<Checked<SocketAddr>>,
 
         /// Accept only workers with this --join-id, such as the number of the CI run.
-        [network] #[arg(long, value_name = "ID")]
+        #[arg(long, value_name = "ID")]
         pub join_id: Option<String>,
 
         /// Read the secret of --listen from this file instead, which must have the mode 0600.
-        [secret] #[arg(long, value_name = "FILE")]
+        #[arg(long, value_name = "FILE")]
         pub join_secret_file: Option<PathBuf>,
 
         /// Also run tests on this server of the Remote Execution API. The table remote in runner.toml has further settings.
-        [network] #[arg(long = "remote", value_name = "grpc[s]://HOST[:PORT][/INSTANCE]", conflicts_with = "no_network")]
+        #[arg(long = "remote", value_name = "grpc[s]://HOST[:PORT][/INSTANCE]", conflicts_with = "no_network")]
         pub remote_url: Option<Checked<RemoteUrl>>,
 
         /// Whether to skip a test that has already passed on the server of --remote with the same files and command.
         /// V8's tests also need a fixed --random-seed for that [default: off].
-        [network] #[arg(long, value_name = "off|read|on")]
+        #[arg(long, value_name = "off|read|on")]
         pub remote_cache: Option<RemoteCache>,
     }
 }

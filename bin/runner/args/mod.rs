@@ -62,135 +62,131 @@ options! {
     )]
     pub struct Args {
         /// Tests to select: suites, tests, globs, groups or paths.
-        [harmless] #[arg(value_name = "TESTS")]
+        #[arg(value_name = "TESTS")]
         pub tests: Vec<OsString>,
 
         /// Read further TESTS from this file, one on each line; # starts a comment.
-        [path] #[arg(long, value_name = "FILE", help_heading = heading::SELECTION)]
+        #[arg(long, value_name = "FILE", help_heading = heading::SELECTION)]
         pub test_list: Option<PathBuf>,
 
         /// Do not run these tests; takes the same forms as TESTS. Can be repeated.
-        [harmless] #[arg(long, value_name = "TESTS", help_heading = heading::SELECTION)]
+        #[arg(long, value_name = "TESTS", help_heading = heading::SELECTION)]
         pub exclude: Vec<OsString>,
 
         /// Run only tests that match this expression, such as 'suite(mjsunit) and not slow'; see runner help filter.
         /// Can be repeated: a test must match every expression.
-        [harmless] #[arg(short = 'E', long, value_name = "EXPR", help_heading = heading::SELECTION)]
+        #[arg(short = 'E', long, value_name = "EXPR", help_heading = heading::SELECTION)]
         pub filter: Vec<String>,
 
         /// The tree, and which of its settings count.
-        [group] #[command(flatten)]
-        pub tree: TreeArgs,
+        #[command(flatten)]
+        pub tree: TreeArgs [group],
 
         /// The builds to test.
-        [group] #[command(flatten)]
-        pub builds: BuildArgs,
+        #[command(flatten)]
+        pub builds: BuildArgs [group],
 
         /// How the build was configured.
-        [group] #[command(flatten)]
-        pub made: BuildFlags,
+        #[command(flatten)]
+        pub made: BuildFlags [group],
 
         /// How often tests run.
-        [group] #[command(flatten)]
-        pub control: Control,
+        #[command(flatten)]
+        pub control: Control [group],
 
         /// Run the Nth of M shards, counted from 1, as in 2/3.
-        [harmless]
         #[arg(long, value_name = "N/M", value_parser = shard, conflicts_with_all = ["shard_count", "node_shard"], help_heading = heading::SELECTION)]
         pub shard: Option<Shard>,
 
         /// Split the tests into N shards; --shard-run selects the one to run.
-        [harmless] #[arg(long, value_name = "N", requires = "shard_run", help_heading = heading::SELECTION)]
+        #[arg(long, value_name = "N", requires = "shard_run", help_heading = heading::SELECTION)]
         pub shard_count: Option<u32>,
 
         /// Run the Nth shard, counted from 1. The variables GTEST_TOTAL_SHARDS and GTEST_SHARD_INDEX (from 0)
         /// override both options.
-        [harmless] #[arg(long, value_name = "N", requires = "shard_count", help_heading = heading::SELECTION)]
+        #[arg(long, value_name = "N", requires = "shard_count", help_heading = heading::SELECTION)]
         pub shard_run: Option<u32>,
 
         /// Options that shape the commands of tests.
-        [group] #[command(flatten)]
-        pub commands: CommandArgs,
+        #[command(flatten)]
+        pub commands: CommandArgs [group],
 
         /// Run the Nth of M shards, counted from 0.
-        [harmless]
         #[arg(short = 'r', long = "run", value_name = "N,M", value_parser = node_shard, conflicts_with = "shard_count", help_heading = "Node.js")]
         pub node_shard: Option<Shard>,
 
         /// List tests instead of running them. Some suites run a command for that, which -v prints.
-        [harmless] #[arg(long, help_heading = heading::LISTING)]
+        #[arg(long, help_heading = heading::LISTING)]
         pub list: bool,
 
         /// Output format of --list, which this option implies.
-        [harmless] #[arg(long, value_name = "FORMAT", help_heading = heading::LISTING)]
+        #[arg(long, value_name = "FORMAT", help_heading = heading::LISTING)]
         pub list_format: Option<ListFormat>,
 
         /// Print the sources of tests instead of running them.
-        [harmless] #[arg(long, help_heading = heading::LISTING)]
+        #[arg(long, help_heading = heading::LISTING)]
         pub cat: bool,
 
         /// Options that runner.toml may set as well.
-        [group] #[command(flatten)]
-        pub settings: Settings,
+        #[command(flatten)]
+        pub settings: Settings [group],
 
         /// Options for ssh, Slurm and Remote Execution.
-        [group] #[command(flatten)]
-        pub executors: ExecutorArgs,
+        #[command(flatten)]
+        pub executors: ExecutorArgs [group],
 
         /// Before the run, print how many tests are expected to pass, fail and so on. With --list, run nothing.
-        [harmless] #[arg(long, help_heading = heading::OUTPUT)]
+        #[arg(long, help_heading = heading::OUTPUT)]
         pub report: bool,
 
         /// Before the run, print status file rules that match no test. With --list, run nothing.
-        [harmless] #[arg(long, help_heading = heading::OUTPUT)]
+        #[arg(long, help_heading = heading::OUTPUT)]
         pub warn_unused: bool,
 
         /// Run only the variants stress and default, and skip tests that are slow or may pass or fail.
-        [harmless] #[arg(long, conflicts_with = "variants", help_heading = heading::SELECTION)]
+        #[arg(long, conflicts_with = "variants", help_heading = heading::SELECTION)]
         pub quickcheck: bool,
 
         /// Directory with this machine's identity (see peerd) [default: FLOTILLA_HOME, or flotilla in the user's data
         /// directory].
-        [network] #[arg(long, value_name = "DIR", help_heading = heading::OTHER_MACHINES)]
+        #[arg(long, value_name = "DIR", help_heading = heading::OTHER_MACHINES)]
         pub home: Option<PathBuf>,
 
         /// Print each command before it runs.
-        [harmless] #[arg(short, long, help_heading = heading::OUTPUT)]
+        #[arg(short, long, help_heading = heading::OUTPUT)]
         pub verbose: bool,
 
         /// Start tests in random order; SEED repeats an earlier order [default: a new seed].
-        [harmless] #[arg(long, value_name = "SEED", require_equals = true, conflicts_with_all = ["list", "list_format", "cat"], help_heading = "Execution")]
+        #[arg(long, value_name = "SEED", require_equals = true, conflicts_with_all = ["list", "list_format", "cat"], help_heading = "Execution")]
         pub shuffle: Option<Option<u32>>,
 
         /// Options for special runs.
-        [group] #[command(flatten)]
-        pub special: Special,
+        #[command(flatten)]
+        pub special: Special [group],
 
         /// Print how to fetch the data that suites lack, and then run the tests.
-        [harmless] #[arg(long, help_heading = heading::OLD)]
+        #[arg(long, help_heading = heading::OLD)]
         pub download_data: bool,
 
         /// Same as --download-data, but run no tests.
-        [harmless] #[arg(long, help_heading = heading::OLD)]
+        #[arg(long, help_heading = heading::OLD)]
         pub download_data_only: bool,
 
         /// Same as --variants=default,nocrankshaft.
-        [harmless]
         #[arg(long, alias = "nostress", help_heading = heading::OLD,
               conflicts_with_all = ["stress_only", "variants", "no_variants", "exhaustive_variants", "quickcheck"])]
         pub no_stress: bool,
 
         /// Same as --variants=stress.
-        [harmless]
         #[arg(long, conflicts_with_all = ["variants", "no_variants", "exhaustive_variants", "quickcheck"], help_heading = heading::OLD)]
         pub stress_only: bool,
 
         /// The options of V8's and Node's runners that have no effect.
-        [none] #[command(flatten)]
-        pub inert: InertArgs,
+        #[command(flatten)]
+        pub inert: InertArgs [none],
 
         /// Print all options, also those without effect.
-        [harmless] #[arg(long, action = ArgAction::HelpLong, help_heading = heading::OUTPUT)]
+        #[arg(long, action = ArgAction::HelpLong, help_heading = heading::OUTPUT)]
         pub help_all: Option<bool>,
     }
 }

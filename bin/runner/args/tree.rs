@@ -13,30 +13,31 @@ options! {
     #[serde(rename_all = "kebab-case", default)]
     pub struct TreeArgs {
         /// Root of the tree [default: this directory or the nearest one above that looks like a test tree].
-        [program] #[arg(long, value_name = "DIR", help_heading = heading::TREE)]
+        #[arg(long, value_name = "DIR", help_heading = heading::TREE)]
         #[serde(with = "crate::options::paths")]
         pub root: Option<PathBuf>,
 
         /// Do not read runner.toml: neither the tree's nor your own.
-        [harmless] #[arg(long, help_heading = heading::TREE)]
+        #[arg(long, help_heading = heading::TREE)]
         pub no_config: bool,
-
-        /// Do not read the tree's runner.toml, but only your own.
-        [harmless] #[arg(long, help_heading = heading::TREE)]
-        pub no_tree_config: bool,
-
-        /// For a tree that you do not trust: refuse the settings in its runner.toml that choose programs or peers, and
-        /// follow no links that leave it. Unless --sandbox is given, do not run the tree's Python either, and for
-        /// --list and --cat do not run its commands that list tests. The tests themselves still run with your rights;
-        /// --sandbox confines them.
-        [harmless] #[arg(long, help_heading = heading::TREE)]
-        pub untrusted_tree: bool,
 
         /// Apply [profile.NAME] in runner.toml, which overrides the file's other settings [env:
         /// FLOTILLA_RUNNER__PROFILE].
-        [program] #[arg(long, value_name = "NAME", conflicts_with = "no_config", help_heading = heading::TREE)]
+        #[arg(long, value_name = "NAME", conflicts_with = "no_config", help_heading = heading::TREE)]
         pub profile: Option<String>,
     }
+}
+
+/// The options of the sandbox, for the subcommands that do not take those of a run. Only the outer process reads them.
+#[derive(Clone, Debug, Default, Args)]
+pub struct SandboxArgs {
+    /// Run inside the sandbox, for a checkout that you do not trust. Sandboxed runs have their own records.
+    #[arg(long, global = true)]
+    sandbox: bool,
+
+    /// With --sandbox, also show this file or directory. Can be repeated.
+    #[arg(long, value_name = "PATH", global = true)]
+    inputs: Vec<PathBuf>,
 }
 
 options! {
@@ -46,13 +47,13 @@ options! {
     #[command(next_help_heading = heading::TREE)]
     pub struct BuildArgs {
         /// Architectures with modes, separated by commas, such as x64.release,ia32.debug.
-        [program] #[arg(long, value_name = "ARCH.MODE", conflicts_with_all = ["arch", "mode"])]
+        #[arg(long, value_name = "ARCH.MODE", conflicts_with_all = ["arch", "mode"])]
         pub arch_and_mode: Option<String>,
         /// Use the latest build in out.gn.
-        [program] #[arg(long, conflicts_with_all = ["outdir", "buildbot"])]
+        #[arg(long, conflicts_with_all = ["outdir", "buildbot"])]
         pub gn: bool,
         /// Look for builds in OUTDIR/MODE, with MODE as given (Release), as on V8's bots.
-        [program] #[arg(long)]
+        #[arg(long)]
         pub buildbot: bool,
     }
 }
@@ -64,41 +65,41 @@ options! {
     #[command(next_help_heading = "Build flags, if there is no v8_build_config.json")]
     pub struct BuildFlags {
         /// The build has AddressSanitizer.
-        [harmless] #[arg(long)]
+        #[arg(long)]
         asan: bool,
         /// The build has MemorySanitizer.
-        [harmless] #[arg(long)]
+        #[arg(long)]
         msan: bool,
         /// The build has ThreadSanitizer.
-        [harmless] #[arg(long)]
+        #[arg(long)]
         tsan: bool,
         /// The build has UndefinedBehaviorSanitizer's vptr checks.
-        [harmless] #[arg(long)]
+        #[arg(long)]
         ubsan_vptr: bool,
         /// The build has control-flow integrity checks.
-        [harmless] #[arg(long)]
+        #[arg(long)]
         cfi_vptr: bool,
         /// The build has no internationalization support.
-        [harmless] #[arg(long, alias = "noi18n")]
+        #[arg(long, alias = "noi18n")]
         no_i18n: bool,
         /// The build has no startup snapshot.
-        [harmless] #[arg(long, alias = "nosnap")]
+        #[arg(long, alias = "nosnap")]
         no_snap: bool,
         /// The build has DCHECKs in release mode.
-        [harmless] #[arg(long)]
+        #[arg(long)]
         dcheck_always_on: bool,
         /// The build verifies that runs are predictable.
-        [harmless] #[arg(long)]
+        #[arg(long)]
         predictable: bool,
         /// The build measures coverage with gcov. This only selects rules in status files; it does not turn coverage
         /// on.
-        [harmless] #[arg(long)]
+        #[arg(long)]
         gcov_coverage: bool,
         /// The build is for ARM without VFP3. Also applies to builds with v8_build_config.json.
-        [harmless] #[arg(long)]
+        #[arg(long)]
         pub novfp3: bool,
         /// Also run the tests that status files skip on simulators of other processors, because they are slow there.
-        [harmless] #[arg(long, help_heading = heading::SELECTION)]
+        #[arg(long, help_heading = heading::SELECTION)]
         pub dont_skip_slow_simulator_tests: bool,
     }
 }

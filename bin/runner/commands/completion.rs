@@ -78,7 +78,8 @@ fn options() -> Option<Options> {
     .ok()?;
     Some(Options {
         lists: true,
-        untrusted: true,
+        // Completion runs outside any sandbox, so it writes nothing.
+        cache: None,
         // The names do not depend on the engine, which would have to be probed.
         shell: Shell::FromTree,
         host: None,

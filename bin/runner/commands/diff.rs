@@ -4,42 +4,43 @@ use std::path::{Path, PathBuf};
 
 use clap::{ArgMatches, Command, CommandFactory, Parser};
 use flotilla_messages::ExitCode;
-use flotilla_os::ReadRoot;
 use flotilla_report::diff::{Results, ResultsError};
 use flotilla_run::request::{Environment, looks_like_run};
 
 use super::error::CommandError;
-use super::runs::{RecordPlace, Records, compare_last, print_difference};
+use super::runs::{compare_last, print_difference};
 use crate::runner::args::from_matches;
+use crate::runner::args::tree::SandboxArgs;
 
-options! {
-    /// Compares the results of two runs: files written by --json-report, or by any version of V8's own runner.
-    #[derive(Debug, Parser)]
-    #[command(
-        name = "runner diff",
-        bin_name = "runner diff",
-        max_term_width = 80,
-        after_help = "Tests are compared by their actual outcomes: XFAIL is an expected failure, XPASS an unexpected pass. A new or \
-                      changed expectation alone is not a failure.\n\n\
-                      Files of V8's own runner contain only tests that failed. Notes in the output name such gaps.\n\n\
-                      Exit codes:\n  \
-                      0  no newly failing tests\n  \
-                      1  a test fails that passed before, or that is new and should pass\n  \
-                      2  a file cannot be read, or an option is invalid\n  \
-                      3  none were seen, but a run is incomplete, or the runs have different tests"
-    )]
-    pub(crate) struct Diff {
-        /// Results of the earlier run [default: the last two recorded runs, as runner runs diff].
-        [path] #[arg(requires = "new")]
-        old: Option<PathBuf>,
+/// Compares the results of two runs: files written by --json-report, or by any version of V8's own runner.
+#[derive(Debug, Parser)]
+#[command(
+    name = "runner diff",
+    bin_name = "runner diff",
+    max_term_width = 80,
+    after_help = "Tests are compared by their actual outcomes: XFAIL is an expected failure, XPASS an unexpected pass. A new or \
+                  changed expectation alone is not a failure.\n\n\
+                  Files of V8's own runner contain only tests that failed. Notes in the output name such gaps.\n\n\
+                  Exit codes:\n  \
+                  0  no newly failing tests\n  \
+                  1  a test fails that passed before, or that is new and should pass\n  \
+                  2  a file cannot be read, or an option is invalid\n  \
+                  3  none were seen, but a run is incomplete, or the runs have different tests"
+)]
+pub(crate) struct Diff {
+    /// Results of the earlier run [default: the last two recorded runs, as runner runs diff].
+    #[arg(requires = "new")]
+    old: Option<PathBuf>,
 
-        /// Results of the later run.
-        [path] new: Option<PathBuf>,
+    /// Results of the later run.
+    new: Option<PathBuf>,
 
-        /// Print a JSON object instead of text.
-        [harmless] #[arg(long)]
-        json: bool,
-    }
+    /// Print a JSON object instead of text.
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    sandbox: SandboxArgs,
 }
 
 /// Returns the command line of `runner diff`.
@@ -53,8 +54,7 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     let (Some(old), Some(new)) = (&diff.old, &diff.new) else {
         return compare_last(diff.json, environment);
     };
-    let root = Records::new(RecordPlace::default(), environment).root()?;
-    compare(&root, old, new, diff.json).or_else(|error| {
+    compare(old, new, diff.json).or_else(|error| {
         notice!("runner: {error}");
         if [old, new]
             .iter()
@@ -66,14 +66,7 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     })
 }
 
-fn compare(root: &ReadRoot, old: &Path, new: &Path, json: bool) -> Result<ExitCode, ResultsError> {
-    for path in [old, new] {
-        root.check_named(path)
-            .map_err(|source| ResultsError::Read {
-                path: path.into(),
-                source,
-            })?;
-    }
+fn compare(old: &Path, new: &Path, json: bool) -> Result<ExitCode, ResultsError> {
     Ok(print_difference(
         &Results::read(old)?,
         &Results::read(new)?,

@@ -7,8 +7,8 @@ use clap::{ArgMatches, Command, CommandFactory, Parser, ValueEnum};
 use flotilla_history::{HistoryReader, KeptTest, Record};
 use flotilla_messages::name::typed;
 use flotilla_messages::{ExitCode, Outcome};
-use flotilla_os::ReadRoot;
 use flotilla_report::format::counted;
+use flotilla_report::printable::printable_json;
 use flotilla_run::plan::{PrintedNames, TreeSetup};
 use flotilla_run::request::{Environment, IdParts, Selection, TestList};
 use flotilla_run::{PlanError, Request, history};
@@ -21,21 +21,19 @@ use crate::runner::args::help::showing_only;
 use crate::runner::args::{Args, from_matches};
 use crate::runner::resolve::{Mode, resolve, tell};
 
-options! {
-    /// The options of `runner history`.
-    #[derive(Debug, Parser)]
-    pub(crate) struct HistoryCommand {
-        /// Print a JSON array instead of text.
-        [harmless] #[arg(long)]
-        json: bool,
+/// The options of `runner history`.
+#[derive(Debug, Parser)]
+pub(crate) struct HistoryCommand {
+    /// Print a JSON array instead of text.
+    #[arg(long)]
+    json: bool,
 
-        /// Maximum number of tests to show for each configuration; 0 shows all.
-        [harmless] #[arg(short, value_name = "N", default_value_t = 20)]
-        n: usize,
+    /// Maximum number of tests to show for each configuration; 0 shows all.
+    #[arg(short, value_name = "N", default_value_t = 20)]
+    n: usize,
 
-        [group] #[command(flatten)]
-        run: Args,
-    }
+    #[command(flatten)]
+    run: Args,
 }
 
 /// A list that the first word can name.
@@ -48,7 +46,7 @@ pub(super) enum HistoryView {
 
 /// The options that `--help` shows: those that choose a tree and a configuration. A run's other options are accepted,
 /// but hidden.
-const VISIBLE: &[&str] = option_ids!(HistoryCommand: json, n, run.tests, run.tree.root, run.tree.no_config, run.tree.no_tree_config,
+const VISIBLE: &[&str] = option_ids!(HistoryCommand: json, n, run.tests, run.tree.root, run.tree.no_config,
     run.builds.arch_and_mode, run.settings.outdir, run.settings.arch, run.settings.mode, run.settings.test_root,
     run.settings.shell, run.settings.shell_dir, run.settings.isolates, run.settings.gc_stress,
     run.settings.extra_flags, run.settings.command_prefix);
@@ -93,9 +91,9 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     }
     // The suites are not read: the requested tests may no longer be in the tree.
     let setup = TreeSetup::new(&request)?;
-    let tests = selectors(&setup.root, &request.selection)?;
+    let tests = selectors(&request.selection)?;
     let descriptions = setup.describe()?;
-    let file = history::place(&descriptions, &setup.root, &request);
+    let file = history::place(&descriptions, &request);
     let file = file.ok_or_else(|| CommandError::NoHistory("this machine".into()))?;
     let reader = HistoryReader::open(&file)?
         .ok_or_else(|| CommandError::NoHistory(file.display().to_string()))?;
@@ -150,7 +148,7 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
         )));
     }
     let text = if json {
-        as_json(views[0], &all, n)
+        printable_json(&as_json(views[0], &all, n))
     } else {
         as_text(&views, &all, n)
     };
@@ -159,10 +157,10 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
 }
 
 /// Returns TESTS and the tests of the list, as the tree is asked for them.
-fn selectors(root: &ReadRoot, selection: &Selection) -> Result<Vec<String>, PlanError> {
+fn selectors(selection: &Selection) -> Result<Vec<String>, PlanError> {
     let mut typed = selection.tests.clone();
     if let Some(path) = &selection.test_list {
-        let list = TestList::read(root, path, typed.is_empty())?;
+        let list = TestList::read(path, typed.is_empty())?;
         typed.extend(list.tests.into_iter().map(|(_line, test)| test));
     }
     Ok(typed.iter().map(|test| Selection::selector(test)).collect())

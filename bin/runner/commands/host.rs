@@ -15,6 +15,7 @@ use flotilla_suites::{Host, OpenError, Options, ShellProbe};
 use super::error::CommandError;
 use super::output::{create, print};
 use crate::runner::args::settings::Settings;
+use crate::runner::args::tree::SandboxArgs;
 use crate::runner::args::{self, from_matches};
 use crate::runner::resolve::{Mode, Refusal, ResolveError, resolve, tell};
 
@@ -39,6 +40,8 @@ Exit codes:
 struct HostCli {
     #[command(subcommand)]
     command: Option<HostCommand>,
+    #[command(flatten)]
+    sandbox: SandboxArgs,
 }
 
 #[derive(Debug, Subcommand)]
@@ -53,57 +56,42 @@ enum HostCommand {
     Check(CheckArgs),
 }
 
-/// The options of all commands.
-#[cfg(test)]
-pub(crate) const DECLARED: &[&[crate::options::Item]] = {
-    use crate::options::Declares;
-    &[ShowArgs::OPTIONS, InitArgs::OPTIONS, CheckArgs::OPTIONS]
-};
-
-options! {
-    #[derive(Debug, Args)]
-    struct ShowArgs {
-        /// The host's name. That of node explains every key.
-        [harmless] #[arg(default_value = "node")]
-        kind: String,
-    }
+#[derive(Debug, Args)]
+struct ShowArgs {
+    /// The host's name. That of node explains every key.
+    #[arg(default_value = "node")]
+    kind: String,
 }
 
-options! {
-    #[derive(Debug, Args)]
-    struct InitArgs {
-        [group] #[command(flatten)]
-        engine: EngineArgs,
-        /// The file to write. It must not exist.
-        [path] #[arg(short, long, value_name = "FILE", default_value = "host.toml")]
-        output: PathBuf,
-    }
+#[derive(Debug, Args)]
+struct InitArgs {
+    #[command(flatten)]
+    engine: EngineArgs,
+    /// The file to write. It must not exist.
+    #[arg(short, long, value_name = "FILE", default_value = "host.toml")]
+    output: PathBuf,
 }
 
-options! {
-    #[derive(Debug, Args)]
-    struct CheckArgs {
-        [group] #[command(flatten)]
-        engine: EngineArgs,
-        /// The host to check [default: the one that a run would use].
-        [program] #[arg(long, value_name = "KIND|FILE")]
-        host: Option<String>,
-    }
+#[derive(Debug, Args)]
+struct CheckArgs {
+    #[command(flatten)]
+    engine: EngineArgs,
+    /// The host to check [default: the one that a run would use].
+    #[arg(long, value_name = "KIND|FILE")]
+    host: Option<String>,
 }
 
-options! {
-    #[derive(Debug, Args)]
-    struct EngineArgs {
-        /// The name or path of the shell [default: that of runner.toml].
-        [program] #[arg(value_name = "SHELL")]
-        program: Option<String>,
-        /// Same as SHELL.
-        [program] #[arg(long, value_name = "PATH", conflicts_with = "program")]
-        shell: Option<String>,
-        /// Flags to pass to the shell. Can be repeated.
-        [program] #[arg(long, value_name = "FLAGS", allow_hyphen_values = true)]
-        extra_flags: Vec<String>,
-    }
+#[derive(Debug, Args)]
+struct EngineArgs {
+    /// The name or path of the shell [default: that of runner.toml].
+    #[arg(value_name = "SHELL")]
+    program: Option<String>,
+    /// Same as SHELL.
+    #[arg(long, value_name = "PATH", conflicts_with = "program")]
+    shell: Option<String>,
+    /// Flags to pass to the shell. Can be repeated.
+    #[arg(long, value_name = "FLAGS", allow_hyphen_values = true)]
+    extra_flags: Vec<String>,
 }
 
 impl EngineArgs {
@@ -125,7 +113,7 @@ impl EngineArgs {
         };
         let mut resolved = resolve(&args, &Mode::Inquiry, environment, &tell);
         if let Err(Refusal {
-            error: ResolveError::NoRoot,
+            error: ResolveError::NoRoot { .. },
             ..
         }) = resolved
         {
@@ -153,7 +141,7 @@ pub fn command() -> Command {
 
 /// Runs the command. Returns the exit code.
 pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode, CommandError> {
-    let HostCli { command } = from_matches(matches);
+    let HostCli { command, .. } = from_matches(matches);
     let text_of = |kind: &str| {
         Host::text_of(kind).map_err(|error| CommandError::from(OpenError::from(error)))
     };
@@ -172,19 +160,7 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
         HostCommand::Show(args) => print(&text_of(&args.kind)?)?,
         HostCommand::Init(args) => {
             let options = args.engine.options(None, environment)?;
-            let output = options.root.destination(&args.output);
-            // The engine can put links on the way of the path as it was typed.
-            let file = if options.root.is_confined() {
-                output.path()
-            } else {
-                &args.output
-            };
-            let text = ShellProbe::host_file(options)?;
-            if output.is_exposed() {
-                let checked = output.check();
-                checked.map_err(|error| CommandError::Create(args.output.clone(), error))?;
-            }
-            create(file, &text)?;
+            create(&args.output, &ShellProbe::host_file(options)?)?;
             let path = args.output.display();
             print(&format!(
                 "Wrote {path}. To use it: --host {path}, or host = \"{path}\" in runner.toml.\n"

@@ -20,7 +20,7 @@ use walkdir::WalkDir;
 use super::error::CommandError;
 use super::host::host_file;
 use super::output::{create, print};
-use crate::runner::args::tree::TreeArgs;
+use crate::runner::args::tree::{SandboxArgs, TreeArgs};
 use crate::runner::args::{Args, from_matches};
 use crate::runner::resolve::{Mode, resolve};
 
@@ -44,22 +44,23 @@ const PREFERRED_HOSTS: [&str; 2] = ["quickjs-warm", "run-test262"];
 /// The file that gets the result of the probe.
 const HOST: &str = "host.toml";
 
-options! {
-    /// Looks at the project in this directory, and writes its runner.toml. Then 'runner' alone runs its tests.
-    #[derive(Debug, Parser)]
-    #[command(
-        name = "runner init",
-        bin_name = "runner init",
-        max_term_width = 80,
-        after_help = "It looks for checkouts of test262 and WPT, your engine, lists of skipped and failing tests, and GoogleTest binaries, \
-                      so build the project first. No file is overwritten. Programs that are named like a shell are tried on \
-                      small scripts, until one runs them; with --shell, only that one."
-    )]
-    pub(crate) struct InitCommand {
-        /// Your engine: a program that runs a JavaScript file [default: one that is named like a shell, and does].
-        [program] #[arg(long, value_name = "PATH")]
-        shell: Option<PathBuf>,
-    }
+/// Looks at the project in this directory, and writes its runner.toml. Then 'runner' alone runs its tests.
+#[derive(Debug, Parser)]
+#[command(
+    name = "runner init",
+    bin_name = "runner init",
+    max_term_width = 80,
+    after_help = "It looks for checkouts of test262 and WPT, your engine, lists of skipped and failing tests, and GoogleTest binaries, \
+                  so build the project first. No file is overwritten. Programs that are named like a shell are tried on \
+                  small scripts, until one runs them; with --shell, only that one."
+)]
+pub(crate) struct InitCommand {
+    /// Your engine: a program that runs a JavaScript file [default: one that is named like a shell, and does].
+    #[arg(long, value_name = "PATH")]
+    shell: Option<PathBuf>,
+
+    #[command(flatten)]
+    sandbox: SandboxArgs,
 }
 
 /// Returns the command line of `runner init`.
@@ -69,7 +70,7 @@ pub fn command() -> Command {
 
 /// Runs the command. Returns the exit code.
 pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode, CommandError> {
-    let InitCommand { shell } = from_matches(matches);
+    let InitCommand { shell, .. } = from_matches(matches);
     let root = std::env::current_dir()?;
     let features = TreeFeatures::at(&root);
     if let Some(guide) = features.guide
@@ -144,24 +145,13 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     Ok(ExitCode::Success)
 }
 
-/// Returns the files of the project.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "`init` starts the project's programs, and so trusts it"
-)]
-fn files(root: &Path) -> ReadRoot {
-    ReadRoot::unconfined(root)
-}
-
 /// Writes what a probe has found, unless the project has a host file already.
 fn save_host(text: &str) -> Result<(), CommandError> {
     match create(Path::new(HOST), text) {
         Ok(()) => Ok(print(&format!(
             "Wrote {HOST}, with what a probe found out about the engine.\n"
         ))?),
-        Err(CommandError::Exists(_)) if Host::named_in(&files(Path::new(".")), HOST).is_ok() => {
-            Ok(())
-        }
+        Err(CommandError::Exists(_)) if Host::load(HOST).is_ok() => Ok(()),
         Err(error) => Err(error),
     }
 }
@@ -217,7 +207,7 @@ impl Project {
         paths.sort_by_cached_key(|path| (path.iter().count(), path.clone()));
 
         let mut project = Self {
-            test262: test262_submodule(&files(root)),
+            test262: test262_submodule(&ReadRoot::new(root)),
             ..Self::default()
         };
         for path in paths
@@ -404,7 +394,7 @@ impl Project {
             && !is_test262(&root.join(self.checkout()))
         {
             steps.push((
-                test262_fetch_command(&files(root), self.checkout()),
+                test262_fetch_command(&ReadRoot::new(root), self.checkout()),
                 "test262 is not here yet".into(),
             ));
         }

@@ -14,10 +14,6 @@ pub fn print(text: &str) -> io::Result<()> {
 }
 
 /// Writes a file that must not exist yet.
-#[allow(
-    clippy::disallowed_methods,
-    reason = "a new file follows no link, and no code of the tree is running"
-)]
 pub fn create(path: &Path, text: &str) -> Result<(), CommandError> {
     let mut file = File::create_new(path).map_err(|error| match error.kind() {
         io::ErrorKind::AlreadyExists => CommandError::Exists(path.to_owned()),

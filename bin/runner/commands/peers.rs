@@ -35,7 +35,6 @@ pub fn main(request: &Request) -> Result<ExitCode, CommandError> {
     let machines = survey(&NetworkNeeds {
         request,
         tree: &plan.products,
-        root: &plan.root,
         slots: local_slots(&request.machines)?,
         program: request.environment.program.path()?,
     })?;

@@ -38,15 +38,11 @@ pub enum SubcommandError {
     },
 }
 
-/// Returns the name of the subcommand with the words after it; `None` if the command line names none. `here` is the
-/// current directory.
+/// Returns the name of the subcommand with the words after it; `None` if the command line names none.
 ///
 /// # Errors
-/// [`SubcommandError`] if the word may also mean a suite, or `--subcommand` names none.
-pub fn find<'a>(
-    words: &'a [OsString],
-    here: &Path,
-) -> Result<Option<(&'static str, &'a [OsString])>, SubcommandError> {
+/// `--subcommand` names none.
+pub fn find(words: &[OsString]) -> Result<Option<(&'static str, &[OsString])>, SubcommandError> {
     let Some((first, rest)) = words.split_first() else {
         return Ok(None);
     };
@@ -64,13 +60,21 @@ pub fn find<'a>(
     {
         return Ok(Some((known(name)?, rest)));
     }
-    let Ok(name) = known(&first) else {
-        return Ok(None);
-    };
-    match suite(name, rest, here) {
-        Some(suite) => Err(SubcommandError::Ambiguous { name, suite }),
-        None => Ok(Some((name, rest))),
+    Ok(known(&first).ok().map(|name| (name, rest)))
+}
+
+/// Checks that the first word is not both a subcommand and a suite. `here` is the current directory.
+///
+/// # Errors
+/// [`SubcommandError::Ambiguous`]
+pub fn check_not_a_suite(words: &[OsString], here: &Path) -> Result<(), SubcommandError> {
+    if let Some((first, rest)) = words.split_first()
+        && let Ok(name) = known(&first.to_string_lossy())
+        && let Some(suite) = suite(name, rest, here)
+    {
+        return Err(SubcommandError::Ambiguous { name, suite });
     }
+    Ok(())
 }
 
 fn known(name: &str) -> Result<&'static str, SubcommandError> {
@@ -115,7 +119,8 @@ mod tests {
 
     /// Returns the subcommand of a command line, with its words.
     fn find(words: &[OsString], here: &Path) -> Result<Option<Vec<OsString>>, SubcommandError> {
-        let found = super::find(words, here)?;
+        check_not_a_suite(words, here)?;
+        let found = super::find(words)?;
         Ok(found.map(|(name, rest)| [&[name.into()], rest].concat()))
     }
 

@@ -1,4 +1,4 @@
-//! One `runner.toml`: the user's, or that of a tree. The tree's comes with the checkout, so each option's [`Class`] decides
+//! One `runner.toml`: the user's, or that of a tree. The tree's comes with the checkout, so each option's rule decides
 //! whether it may be set there.
 
 use std::fs::{File, Metadata};
@@ -11,7 +11,7 @@ use flotilla_os::files::{is_private, other_owner};
 use flotilla_report::is_protected;
 use toml::{Table, Value};
 
-use crate::options::{Class, ConfigError, Declares, all, parse, paths};
+use crate::options::{ConfigError, Declares, Rule, all, parse, paths};
 use crate::runner::args::settings::{ALIASES, Settings};
 
 /// The maximum size of the file in bytes.
@@ -34,16 +34,12 @@ impl ConfigFile {
     ///
     /// # Errors
     /// [`ConfigError`] if it cannot be read, is another user's, or is invalid.
-    pub fn read(
-        root: &ReadRoot,
-        path: PathBuf,
-        way_out: Option<&'static str>,
-    ) -> Result<Option<Self>, ConfigError> {
+    pub fn read(path: PathBuf, way_out: Option<&'static str>) -> Result<Option<Self>, ConfigError> {
         let unreadable = |source| ConfigError::Read {
             path: path.clone(),
             source,
         };
-        let opened = open(root, &path);
+        let opened = open(&path);
         // The owner of what was opened counts as well: the name may lead to another file by now.
         let of_opened = || other_owner(&opened.as_ref().ok()?.as_ref()?.1);
         if let Some(way_out) = way_out
@@ -55,8 +51,20 @@ impl ConfigFile {
             return Ok(None);
         };
         let text = io::read_to_string(file.take(MAX_BYTES)).map_err(unreadable)?;
-        let (typed, mut settings) = parse::<Settings>(&path, &text).map_err(|error| {
-            if may_have_credentials(&text) {
+        let private = is_private(&found) && !path.is_symlink();
+        Ok(Some(Self {
+            private,
+            ..Self::parse(path, &text)?
+        }))
+    }
+
+    /// Parses the text of the file at `path`.
+    ///
+    /// # Errors
+    /// [`ConfigError::Content`]
+    pub fn parse(path: PathBuf, text: &str) -> Result<Self, ConfigError> {
+        let (typed, mut settings) = parse::<Settings>(&path, text).map_err(|error| {
+            if may_have_credentials(text) {
                 without_values(error)
             } else {
                 error
@@ -83,22 +91,30 @@ impl ConfigFile {
                 }
             }
         }
-        let private = is_private(&found) && !path.is_symlink();
-        Ok(Some(Self {
+        Ok(Self {
             path,
             settings,
             profiles,
-            private,
-        }))
+            private: false,
+        })
     }
 
-    /// Whether the file, with this profile, switches the sandbox on.
-    pub fn asks_for_sandbox(&self, profile: Option<&str>) -> bool {
-        let of_profile = profile.and_then(|name| self.profiles.get(name)?.get("sandbox"));
-        [of_profile, self.settings.get("sandbox")]
-            .into_iter()
-            .flatten()
-            .any(|it| it.as_bool() == Some(true))
+    /// Returns the text of the file without `[launch]` and `[remote]`, which may contain credentials.
+    #[cfg(target_os = "linux")]
+    pub fn text_without_tables(self) -> String {
+        let Self {
+            mut settings,
+            mut profiles,
+            ..
+        } = self;
+        let of_profiles = profiles
+            .iter_mut()
+            .filter_map(|(_, profile)| profile.as_table_mut());
+        for layer in of_profiles.chain([&mut settings]) {
+            layer.retain(|_, value| !value.is_table());
+        }
+        settings.insert("profile".into(), profiles.into());
+        settings.to_string()
     }
 }
 
@@ -152,14 +168,14 @@ pub fn without_values(error: ConfigError) -> ConfigError {
 }
 
 /// Opens a small regular file. A pipe or a device in its place neither blocks nor fills the memory.
-fn open(root: &ReadRoot, path: &Path) -> io::Result<Option<(File, Metadata)>> {
+fn open(path: &Path) -> io::Result<Option<(File, Metadata)>> {
     let is_missing = |error: &io::Error| {
         matches!(
             error.kind(),
             io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
         )
     };
-    let file = match root.open_any(path) {
+    let file = match ReadRoot::default().open_any(path) {
         Err(error) if is_missing(&error) && !path.is_symlink() => return Ok(None),
         opened => opened?,
     };
@@ -173,26 +189,24 @@ fn open(root: &ReadRoot, path: &Path) -> io::Result<Option<(File, Metadata)>> {
 /// A setting that a tree's file may not have.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "{key} {source}; if you agree with this setting, move it from the file to the command line, the environment or ~/.config/flotilla/runner.toml"
+    "{key} {source}; if you agree with this setting, move it from the file to the command line{option}, the environment or ~/.config/flotilla/runner.toml"
 )]
 pub struct RefusedSetting {
     key: String,
+    /// The option for the key in parentheses, if there is one.
+    option: String,
     source: Refusal,
 }
 
 /// Why a setting is refused; reads well after its key.
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
-    #[error(
-        "is refused in a tree's file under --untrusted-tree or --sandbox (--no-tree-config ignores the file)"
-    )]
-    Untrusted,
+    #[error("cannot be set by a checkout")]
+    OnlyForUser,
     #[error(
         "sends your files to other machines, so a tree's runner.toml may set it only if the file has mode 0600"
     )]
     NotPrivate,
-    #[error("is too long to be shown to you")]
-    TooLong,
     #[error("is not a path")]
     NoPath(#[from] toml::de::Error),
     #[error("must stay below the root, but {value} {how}")]
@@ -204,8 +218,6 @@ enum Refusal {
 pub struct TreeRights<'a> {
     /// The root of the tree.
     pub root: &'a Path,
-    /// Whether `--untrusted-tree` or `--sandbox` is set.
-    pub untrusted: bool,
     /// Whether the file is the user's and closed to others, which files of a checkout normally are not.
     pub private: bool,
 }
@@ -216,27 +228,31 @@ impl TreeRights<'_> {
     /// # Errors
     /// Which setting is refused, why, and the way out.
     pub fn admit(self, layer: &mut Table) -> Result<(), RefusedSetting> {
-        // A tree may switch the sandbox on, but not off.
-        layer.retain(|key, value| key != "sandbox" || value.as_bool() == Some(true));
         for option in all(Settings::OPTIONS) {
             let key = option.key();
             let Some(value) = layer.get_mut(&key) else {
                 continue;
             };
-            let admitted = match option.class {
-                Class::Path => self.anchor(value),
-                Class::Program | Class::Network | Class::Secret if self.untrusted => {
-                    Err(Refusal::Untrusted)
-                }
-                Class::Secret if !self.private => Err(Refusal::NotPrivate),
-                Class::Program | Class::Network | Class::Secret
-                    if value.to_string().len() > LONG / 2 =>
-                {
-                    Err(Refusal::TooLong)
-                }
-                Class::Harmless | Class::Program | Class::Network | Class::Secret => Ok(()),
+            let admitted = match option.rule {
+                Rule {
+                    user_only: true, ..
+                } => Err(Refusal::OnlyForUser),
+                Rule { secret: true, .. } if !self.private => Err(Refusal::NotPrivate),
+                Rule { path: true, .. } => self.anchor(value),
+                _ => Ok(()),
             };
-            admitted.map_err(|source| RefusedSetting { key, source })?;
+            if let Err(source) = admitted {
+                let option = if option.rule.key_only {
+                    String::new()
+                } else {
+                    format!(" (--{key})")
+                };
+                return Err(RefusedSetting {
+                    key,
+                    option,
+                    source,
+                });
+            }
         }
         Ok(())
     }
@@ -247,7 +263,7 @@ impl TreeRights<'_> {
         let path: Option<PathBuf> = paths::deserialize(value.clone())?;
         let path = below(self.root, &path.unwrap_or_default());
         let path = path.map_err(|how| Refusal::Outside {
-            value: shown(value),
+            value: untrusted_text(value.to_string(), LONG),
             how,
         })?;
         *value = Value::String(paths::text(&path));
@@ -275,45 +291,14 @@ fn below(root: &Path, path: &Path) -> Result<PathBuf, &'static str> {
     Ok(reached)
 }
 
-/// Returns the settings of a tree's layer that the user must be told about, as `key = value`. `replaced` says whether a
-/// higher layer has a key.
-pub fn notable(layer: &Table, replaced: impl Fn(&str) -> bool) -> Vec<String> {
-    let options = all(Settings::OPTIONS).into_iter();
-    let notable = options.filter(|option| !matches!(option.class, Class::Harmless | Class::Path));
-    let used = notable
-        .filter(|option| option.rule.append || option.rule.table || !replaced(&option.key()));
-    used.filter_map(|option| {
-        Some(format!(
-            "{} = {}",
-            option.key(),
-            shown(&without_headers(layer.get(&option.key())?))
-        ))
-    })
-    .collect()
-}
-
-/// Headers have credentials, and the line may end up in a public log.
-fn without_headers(value: &Value) -> Value {
-    let mut value = value.clone();
-    if let Some(headers) = value.get_mut("headers") {
-        *headers = "...".into();
-    }
-    value
-}
-
-fn shown(value: &Value) -> String {
-    untrusted_text(value.to_string(), LONG)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn admitted(key: &str, value: &str, untrusted: bool, private: bool) -> Option<Table> {
+    fn admitted(key: &str, value: &str, private: bool) -> Option<Table> {
         let mut layer = Table::from_iter([(key.to_owned(), value.into())]);
         TreeRights {
             root: Path::new("/no/tree"),
-            untrusted,
             private,
         }
         .admit(&mut layer)
@@ -322,28 +307,22 @@ mod tests {
     }
 
     #[test]
-    fn the_class_decides_for_every_option() {
+    fn only_a_few_keys_are_restricted() {
         for option in all(Settings::OPTIONS) {
             let key = option.key();
-            let may = |untrusted, private| admitted(&key, "x", untrusted, private).is_some();
-            let named = !notable(&admitted(&key, "x", false, true).unwrap(), |_| false).is_empty();
-            let expected = match option.class {
-                Class::Harmless | Class::Path => (true, true, false),
-                Class::Program | Class::Network => (true, false, true),
-                Class::Secret => (false, false, true),
+            let may = |private| admitted(&key, "x", private).is_some();
+            let expected = match key.as_str() {
+                "sandbox" => (false, false),
+                "env" | "inputs" | "launch" | "remote" => (false, true),
+                _ => (true, true),
             };
-            assert_eq!(
-                (may(false, false), may(true, true), named),
-                expected,
-                "{key}"
-            );
+            assert_eq!((may(false), may(true)), expected, "{key}");
         }
     }
 
     #[test]
     fn paths_stay_below_the_root_however_they_are_written() {
-        let report =
-            |path| admitted("junit", path, false, true).map(|layer| layer["junit"].clone());
+        let report = |path| admitted("junit", path, true).map(|layer| layer["junit"].clone());
         for path in ["out/r", "./out//r", "/no/tree/out/r"] {
             assert_eq!(report(path), Some("/no/tree/out/r".into()), "{path}");
         }

@@ -7,15 +7,15 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::{System, with_bytes_shown};
-use flotilla_os::{PathExt, ReadRoot};
+use flotilla_os::PathExt;
 use flotilla_run::request::{BUILTIN, RemoteUrl, expanded};
 use flotilla_suites::{SETTINGS_FILE, TreeFeatures};
 use serde::Deserialize;
 use serde::de::Error as _;
 use toml::{Table, Value};
 
-pub use self::file::owner;
-use self::file::{ConfigFile, RefusedSetting, TreeRights, notable, without_values};
+pub use self::file::{ConfigFile, owner};
+use self::file::{TreeRights, without_values};
 use super::args::settings::{ALIASES, Settings};
 use crate::options::{ConfigError, Declares, Entries, Section, environment, hint_for, lay, upper};
 
@@ -38,20 +38,43 @@ pub struct Sources<'a> {
     pub root: &'a Path,
     /// Whether the user has named the root, and so accepts a file there whoever owns it.
     pub root_given: bool,
-    /// Whether `--untrusted-tree` was given.
-    pub untrusted: bool,
-    /// The user's configuration directory.
-    pub user_directory: Option<&'a Path>,
+    /// The user's own file.
+    pub user_file: UserFile<'a>,
     /// Whether `runner.toml` is read.
     pub file: bool,
-    /// Whether that includes the tree's.
-    pub tree_file: bool,
     /// The profile that `--profile` names.
     pub profile: Option<&'a str>,
     /// The environment.
     pub variables: &'a [(OsString, OsString)],
     /// The options of the command line.
     pub options: Settings,
+}
+
+/// Where the user's own `runner.toml` comes from.
+#[derive(Clone, Copy)]
+pub enum UserFile<'a> {
+    /// From their configuration directory, if they have one.
+    In(Option<&'a Path>),
+    /// From the outer process of `--sandbox`, as its path and its text, if there is one.
+    Passed(Option<&'a (OsString, String)>),
+}
+
+impl UserFile<'_> {
+    fn read(self) -> Result<Option<ConfigFile>, ConfigError> {
+        match self {
+            Self::In(Some(dir)) => read_user_file(dir.join(SETTINGS_FILE)),
+            Self::Passed(Some((path, text))) => ConfigFile::parse(path.into(), text).map(Some),
+            Self::In(None) | Self::Passed(None) => Ok(None),
+        }
+    }
+}
+
+/// Reads the user's own file, if it exists.
+///
+/// # Errors
+/// As [`ConfigFile::read`].
+pub fn read_user_file(path: PathBuf) -> Result<Option<ConfigFile>, ConfigError> {
+    ConfigFile::read(path, Some("--no-config ignores it"))
 }
 
 /// The merged settings.
@@ -63,12 +86,6 @@ pub struct RunnerConfig {
     pub configured: Settings,
     /// One line for each variable that is ignored.
     pub warnings: Vec<String>,
-    /// The settings of the tree's file that choose programs, peers or what they see, as `key = value`.
-    pub from_tree: Vec<String>,
-    /// Whether the sandbox is on without the tree's file too.
-    pub asks_for_sandbox: bool,
-    /// Whether it would be so without the command line.
-    pub is_sandbox_configured: bool,
 }
 
 /// The settings as the section `runner`.
@@ -95,59 +112,46 @@ pub fn load(sources: &Sources<'_>) -> Result<RunnerConfig, ConfigError> {
         // With --no-config, the variable that names a profile is ignored.
         None => None,
     };
-    let foreign = |name: &str| !name.starts_with(VARIABLE_PREFIX) || name == PROFILE_VARIABLE;
-    let (variables, warnings) = environment(
-        SECTIONS,
-        foreign,
-        sources.variables.iter().cloned().map(without_alias),
-        check,
-    )
-    .map_err(without_values)?;
-    // The layers above the files are read first: whether they ask for the sandbox decides how far the tree's file is
-    // trusted.
-    let sandbox = sandbox_in(&layers_above(&variables, &sources.options, false)?);
-    let files = if sources.file {
-        file_layers(sources, profile.as_deref(), sandbox)?
+    let (variables, warnings) = variable_layers(sources.variables)?;
+    let mut layers = if sources.file {
+        file_layers(sources, profile.as_deref())?
     } else {
         Vec::new()
     };
-    let asks_for_sandbox =
-        |file: &FileLayer| file.settings.get("sandbox") == Some(&Value::Boolean(true));
-    let is_confined =
-        sources.untrusted || sandbox.unwrap_or_else(|| files.iter().any(asks_for_sandbox));
-    let above = layers_above(&variables, &sources.options, is_confined)?;
-
-    let mut layers = Vec::new();
-    let mut of_user = Vec::new();
-    for file in &files {
-        layers.push(section(file.settings.clone()));
-        if !file.of_tree {
-            of_user.push(section(file.settings.clone()));
-        }
-    }
-    layers.extend_from_slice(&above);
-    of_user.extend(above);
-    // In both lists, the command line is the last layer.
+    layers.extend(layers_above(&variables, &sources.options)?);
     Ok(RunnerConfig {
-        from_tree: from_tree(&files, &layers),
-        asks_for_sandbox: sandbox_in(&of_user) == Some(true),
-        is_sandbox_configured: sandbox_in(&of_user[..of_user.len() - 1]) == Some(true),
-        configured: merged(
-            layers[..layers.len() - 1].to_vec(),
-            sources.root,
-            is_confined,
-        )?,
-        settings: merged(layers, sources.root, is_confined)?,
+        // The command line is the last layer.
+        configured: merged(layers[..layers.len() - 1].to_vec(), sources.root)?,
+        settings: merged(layers, sources.root)?,
         warnings,
     })
 }
 
+/// Returns a layer for each variable that is a setting, the lowest first, and a warning for each that only looks like one.
+fn variable_layers(
+    variables: &[(OsString, OsString)],
+) -> Result<(Vec<Table>, Vec<String>), ConfigError> {
+    let foreign = |name: &str| !name.starts_with(VARIABLE_PREFIX) || name == PROFILE_VARIABLE;
+    let variables = variables.iter().cloned().map(without_alias);
+    environment(SECTIONS, foreign, variables, check).map_err(without_values)
+}
+
+/// Returns the settings of these variables by their keys, as they were written.
+///
+/// # Errors
+/// A variable is invalid.
+pub fn variable_settings(variables: &[(OsString, OsString)]) -> Result<Table, ConfigError> {
+    let mut settings = Table::new();
+    for mut layer in variable_layers(variables)?.0 {
+        if let Some(Value::Table(keys)) = layer.remove(SECTION) {
+            settings.extend(keys);
+        }
+    }
+    Ok(settings)
+}
+
 /// Returns the layers of the variables, and then that of the command line.
-fn layers_above(
-    variables: &[Table],
-    options: &Settings,
-    is_confined: bool,
-) -> Result<Vec<Table>, ConfigError> {
+fn layers_above(variables: &[Table], options: &Settings) -> Result<Vec<Table>, ConfigError> {
     let mut above = Vec::new();
     for layer in variables {
         // Cannot fail: `check` has read the layer.
@@ -159,26 +163,15 @@ fn layers_above(
                 .get(SECTION)
                 .is_some_and(|keys| keys.get(key).is_some())
         };
-        above.push(layer_of(&from_here(runner, is_confined)?, given)?);
+        above.push(layer_of(&from_here(runner)?, given)?);
     }
-    above.push(layer_of(
-        &from_here(options.clone(), is_confined)?,
-        is_given,
-    )?);
+    above.push(layer_of(&from_here(options.clone())?, is_given)?);
     Ok(above)
-}
-
-/// Returns what the highest of these layers says about the sandbox that says anything.
-fn sandbox_in(layers: &[Table]) -> Option<bool> {
-    layers
-        .iter()
-        .rev()
-        .find_map(|layer| layer.get(SECTION)?.get("sandbox")?.as_bool())
 }
 
 /// Merges layers, the lowest first, and finds the programs and files that a `runner.toml` names. Those of the command line
 /// and the environment are absolute already.
-fn merged(mut layers: Vec<Table>, root: &Path, is_confined: bool) -> Result<Settings, ConfigError> {
+fn merged(mut layers: Vec<Table>, root: &Path) -> Result<Settings, ConfigError> {
     keep_with_their_server(&mut layers, SECTION);
     let Sections {
         runner: mut settings,
@@ -191,7 +184,7 @@ fn merged(mut layers: Vec<Table>, root: &Path, is_confined: bool) -> Result<Sett
     }
     settings.temp_dir = settings.temp_dir.map(|dir| root.join(dir));
     if let Some(name) = settings.shell.as_deref().filter(|name| *name != BUILTIN)
-        && let Some(path) = in_path(name, root, is_confined)
+        && let Some(path) = in_path(name, root)
     {
         settings.shell = Some(text("shell", path)?);
     }
@@ -208,8 +201,7 @@ fn without_alias((name, value): (OsString, OsString)) -> (OsString, OsString) {
 
 /// Returns the checkout of test262 that the `runner.toml` of a tree names, if the file is the user's and valid.
 pub fn test262_of(root: &Path) -> Option<PathBuf> {
-    let files = ReadRoot::confined(root, []).ok()?;
-    let file = ConfigFile::read(&files, root.join(SETTINGS_FILE), Some("")).ok()??;
+    let file = ConfigFile::read(root.join(SETTINGS_FILE), Some("")).ok()??;
     root.join(file.settings.get("test262")?.as_str()?)
         .real_path()
         .ok()
@@ -226,56 +218,12 @@ fn host_in(dir: &Path, host: String) -> Result<String, ConfigError> {
     }
 }
 
-/// The settings of a file, or of one of its profiles.
-struct FileLayer {
-    settings: Table,
-    of_tree: bool,
-}
-
 /// The layers of the files, the lowest first: the user's settings, the tree's, then their profiles in the same order.
-/// `sandbox` is what the layers above say about it.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "one file is the user's own, and the other one's tree is trusted"
-)]
-fn file_layers(
-    sources: &Sources<'_>,
-    profile: Option<&str>,
-    sandbox: Option<bool>,
-) -> Result<Vec<FileLayer>, ConfigError> {
-    let user = sources.user_directory.map(|dir| dir.join(SETTINGS_FILE));
-    let mut user = user
-        .map(|path| {
-            ConfigFile::read(
-                &ReadRoot::unconfined(""),
-                path,
-                Some("--no-config ignores it"),
-            )
-        })
-        .transpose()?
-        .flatten();
-    let way_out = "if you trust it, name the tree with --root; --no-tree-config ignores it";
-    let asks = |file: &Option<ConfigFile>| {
-        file.as_ref()
-            .is_some_and(|file| file.asks_for_sandbox(profile))
-    };
-    // If the sandbox is known to be on, the tree's file is read without following links out of the tree.
-    let is_untrusted = sources.untrusted || sandbox.unwrap_or_else(|| asks(&user));
+fn file_layers(sources: &Sources<'_>, profile: Option<&str>) -> Result<Vec<Table>, ConfigError> {
+    let mut user = sources.user_file.read()?;
+    let way_out = "if you trust it, name the tree with --root; --no-config ignores it";
     let path = sources.root.join(SETTINGS_FILE);
-    let root = if is_untrusted {
-        ReadRoot::confined(sources.root, [])
-    } else {
-        Ok(ReadRoot::unconfined(sources.root))
-    };
-    let root = root.map_err(|source| ConfigError::Read {
-        path: path.clone(),
-        source,
-    })?;
-    let tree = if sources.tree_file {
-        ConfigFile::read(&root, path, (!sources.root_given).then_some(way_out))?
-    } else {
-        None
-    };
+    let tree = ConfigFile::read(path, (!sources.root_given).then_some(way_out))?;
     // The user's checkout of test262 must not join every tree.
     let names_suites = |file: &ConfigFile| {
         ["gtest", "test-root", "wpt"]
@@ -304,31 +252,23 @@ fn file_layers(
     {
         user.settings.remove("wpt");
     }
-    // The tests of an earlier run in the sandbox may have written the file, with any mode.
-    let untrusted = is_untrusted || sandbox.unwrap_or_else(|| asks(&tree));
     let mut layers = Vec::new();
     let mut of_profile = Vec::new();
     for (file, of_tree) in [(&user, false), (&tree, true)] {
         let Some(file) = file else { continue };
         let rights = TreeRights {
             root: sources.root,
-            untrusted,
             private: file.private,
         };
         let layer = |settings: &Table| {
             let mut settings = settings.clone();
-            let admitted = if of_tree {
-                rights.admit(&mut settings)
-            } else {
-                Ok(())
-            };
-            let refused = |error: RefusedSetting| ConfigError::Content {
-                path: file.path.clone(),
-                detail: error.to_string(),
-            };
-            admitted
-                .map(|()| FileLayer { settings, of_tree })
-                .map_err(refused)
+            if of_tree && let Err(refused) = rights.admit(&mut settings) {
+                return Err(ConfigError::Content {
+                    path: file.path.clone(),
+                    detail: refused.to_string(),
+                });
+            }
+            Ok(section(settings))
         };
         layers.push(layer(&file.settings)?);
         of_profile.extend(
@@ -353,24 +293,6 @@ fn file_layers(
     }
     layers.append(&mut of_profile);
     Ok(layers)
-}
-
-/// The tree's settings that are in use and that the user must be told about. `layers` begin with those of `files`.
-fn from_tree(files: &[FileLayer], layers: &[Table]) -> Vec<String> {
-    let of_tree = files.iter().enumerate().filter(|(_, file)| file.of_tree);
-    let above = |at: usize| {
-        layers
-            .iter()
-            .skip(at + 1)
-            .filter_map(|layer| layer.get(SECTION))
-    };
-    of_tree
-        .flat_map(|(at, file)| {
-            notable(&file.settings, |key| {
-                above(at).any(|keys| keys.get(key).is_some())
-            })
-        })
-        .collect()
 }
 
 /// The nearest profile name as a hint, else the list of profiles.
@@ -417,7 +339,7 @@ fn check(table: Table) -> Result<(), toml::de::Error> {
 ///
 /// # Errors
 /// [`ConfigError::Path`]
-fn from_here(mut settings: Settings, is_confined: bool) -> Result<Settings, ConfigError> {
+fn from_here(mut settings: Settings) -> Result<Settings, ConfigError> {
     let absolute = |path: PathBuf| std::path::absolute(&path).unwrap_or(path);
     settings.test_root = settings.test_root.map(absolute);
     settings.expectations = settings.expectations.into_iter().map(absolute).collect();
@@ -439,7 +361,7 @@ fn from_here(mut settings: Settings, is_confined: bool) -> Result<Settings, Conf
         BUILTIN => Ok(shell),
         _ => text(
             "shell",
-            in_path(&shell, Path::new("."), is_confined).unwrap_or_else(|| absolute(shell.into())),
+            in_path(&shell, Path::new(".")).unwrap_or_else(|| absolute(shell.into())),
         ),
     });
     settings.shell = shell.transpose()?;
@@ -456,10 +378,9 @@ fn text(option: &'static str, path: PathBuf) -> Result<String, ConfigError> {
         })
 }
 
-/// Finds a bare program name (`--shell qjs`) in PATH, unless a file in `dir` has that name. If the tree `is_confined`, its
-/// files do not take the place of a program.
-fn in_path(name: &str, dir: &Path, is_confined: bool) -> Option<PathBuf> {
-    let is_file_here = !is_confined && System::HOST.program(&dir.join(name)).exists();
+/// Finds a bare program name (`--shell qjs`) in PATH, unless a file in `dir` has that name.
+fn in_path(name: &str, dir: &Path) -> Option<PathBuf> {
+    let is_file_here = System::HOST.program(&dir.join(name)).exists();
     if name.contains(std::path::is_separator) || is_file_here {
         return None;
     }
@@ -523,10 +444,8 @@ mod tests {
         let sources = Sources {
             root: root.path(),
             root_given: true,
-            untrusted: false,
-            user_directory: None,
+            user_file: UserFile::In(None),
             file: !args.tree.no_config,
-            tree_file: true,
             profile: args.tree.profile.as_deref(),
             variables: &variables,
             options: args.settings,
@@ -706,11 +625,9 @@ mod tests {
         // With a file there is a layer below, so that the path goes through one.
         std::fs::write(root.path().join(SETTINGS_FILE), "jobs = 1\n").unwrap();
         let sources = Sources {
-            tree_file: true,
             root: root.path(),
             root_given: true,
-            untrusted: false,
-            user_directory: None,
+            user_file: UserFile::In(None),
             file: true,
             profile: None,
             variables: &[],
@@ -743,11 +660,12 @@ mod tests {
             .filter(|key| !table.contains_key(key))
             .collect();
         assert_eq!(missing, [""; 0]);
-        let variants = |line: &&str| {
-            !line.starts_with("no-variants") && !line.starts_with("exhaustive-variants")
+        let is_allowed = |line: &&str| {
+            let left_out = ["no-variants", "exhaustive-variants", "sandbox"];
+            !left_out.iter().any(|key| line.starts_with(key))
         };
-        let one_of_three: Vec<&str> = uncommented.lines().filter(variants).collect();
-        let settings = settings(&one_of_three.join("\n"), &[], &["--profile=ci"]);
+        let allowed: Vec<&str> = uncommented.lines().filter(is_allowed).collect();
+        let settings = settings(&allowed.join("\n"), &[], &["--profile=ci"]);
         assert_eq!(
             (settings.progress, settings.timeout),
             (Some(ProgressStyle::Ci), Some(60))

@@ -2,12 +2,12 @@
 
 use std::ffi::OsString;
 
-use flotilla_messages::{System, with_bytes_shown};
+use flotilla_messages::with_bytes_shown;
 use flotilla_run::Request;
 
-use super::distrust;
 use super::error::ResolveError;
 use super::groups::Given;
+use super::locate::check_visible;
 use super::mode::Mode;
 
 /// Checks that a request can be followed, as far as that is known without its tree.
@@ -15,9 +15,12 @@ pub fn check(given: &Given<'_>, request: &Request) -> Result<(), ResolveError> {
     let Given { args, mode, .. } = *given;
     names_as_text("TESTS", &given.located.tests)?;
     names_as_text("--exclude", &args.exclude)?;
-    if request.subject.is_confined() {
-        distrust::check(given, request)?;
-    }
+    let host = request.subject.host.as_ref();
+    let host_file = host.map(|host| request.subject.root.join(host));
+    check_visible(
+        request.named_paths().into_iter().chain(host_file),
+        given.environment,
+    )?;
     if *mode == Mode::Inquiry {
         return Ok(());
     }
@@ -61,17 +64,9 @@ pub fn names_as_text(
 /// Returns why options cannot be used together, if they cannot.
 fn conflict(given: &Given<'_>, request: &Request) -> Option<&'static str> {
     let Given { args, mode, .. } = *given;
-    let Request {
-        subject, outputs, ..
-    } = request;
+    let outputs = &request.outputs;
     if args.shuffle.is_some() && (args.settings.no_sorting || args.settings.order.is_some()) {
         return Some("--shuffle cannot be used with --order or --no-sorting");
-    }
-    if subject.sandbox && System::HOST != System::Linux {
-        return Some("--sandbox works only on Linux");
-    }
-    if subject.sandbox && matches!(mode, Mode::Debug(_)) {
-        return Some("--debugger cannot be used with --sandbox");
     }
     if *mode == Mode::Watch
         && let Some(list) = &args.test_list
@@ -90,11 +85,6 @@ fn conflict(given: &Given<'_>, request: &Request) -> Option<&'static str> {
         return None;
     }
     let baseline = request.policy.baseline.as_ref()?;
-    if subject.sandbox {
-        return Some(
-            "--baseline cannot be used with --sandbox: the baseline runs unconfined, on this machine",
-        );
-    }
     if request.machines.local_jobs == Some(0) {
         return Some(
             "--baseline cannot be used with --local-jobs=0: the baseline runs unconfined, on this machine",
@@ -109,12 +99,9 @@ fn conflict(given: &Given<'_>, request: &Request) -> Option<&'static str> {
     None
 }
 
-/// Fails if tests are chosen in a way that the tree's own runner does not know, or if it must not be asked.
+/// Fails if tests are chosen in a way that the tree's own runner does not know.
 fn check_verifiable(request: &Request) -> Result<(), ResolveError> {
     let selection = &request.selection;
-    if request.subject.untrusted_tree {
-        return Err(ResolveError::UntrustedRunner);
-    }
     if !selection.exclude.is_empty() {
         return Err(ResolveError::NotVerifiable("--exclude"));
     }

@@ -3,10 +3,9 @@
 use std::io;
 use std::path::PathBuf;
 
-use flotilla_messages::ExitCode;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
+use flotilla_messages::{ExitCode, shell_words};
 use flotilla_run::tree::engines::NoGoogleTest;
-use flotilla_suites::OwnRunnerError;
 
 use crate::options::ConfigError;
 
@@ -16,11 +15,12 @@ pub enum ResolveError {
     #[error("cannot open the tree {}: {}", .0.display(), .1)]
     Root(PathBuf, #[source] io::Error),
     #[error(
-        "no test tree in this directory or above it\n    \
+        "no test tree in this directory{}\n    \
          to set up your own project: runner init\n    \
-         for a checkout of V8, Node.js or test262 elsewhere: runner --root DIR"
+         for a checkout of V8, Node.js or test262 elsewhere: runner --root DIR",
+        if *.is_sandboxed { ", and --sandbox does not look above it" } else { " or above it" }
     )]
-    NoRoot,
+    NoRoot { is_sandboxed: bool },
     #[error(transparent)]
     NoGoogleTest(#[from] NoGoogleTest),
     #[error("TESTS lead into a second checkout of test262, {}; a run can have only one", .0.display())]
@@ -29,8 +29,12 @@ pub enum ResolveError {
     MovedRoot(PathBuf),
     #[error(transparent)]
     Foreign(#[from] ForeignTree),
-    #[error(transparent)]
-    Distrust(#[from] DistrustError),
+    #[error(
+        "{} leads outside the sandbox\nhelp: to let the tests read it, pass --inputs {}",
+        untrusted_text(.path.as_os_str().as_encoded_bytes(), LONG),
+        untrusted_text(shell_words::word(.target), LONG)
+    )]
+    Hidden { path: PathBuf, target: PathBuf },
     #[error(transparent)]
     Config(Box<ConfigError>),
     #[error("{0}: the name of a test is empty; is a variable unset?")]
@@ -48,8 +52,6 @@ pub enum ResolveError {
     Refused(String),
     #[error("verify does not take {0}: the tree's own runner has no such thing")]
     NotVerifiable(&'static str),
-    #[error("{}", OwnRunnerError::Untrusted)]
-    UntrustedRunner,
 }
 
 impl From<ConfigError> for ResolveError {
@@ -65,9 +67,9 @@ impl ResolveError {
             Self::Config(error) if matches!(**error, ConfigError::OtherOwner { .. }) => {
                 ExitCode::Broken
             }
-            Self::Foreign(_) | Self::UntrustedRunner => ExitCode::Broken,
+            Self::Foreign(_) => ExitCode::Broken,
             Self::Root(..)
-            | Self::NoRoot
+            | Self::NoRoot { .. }
             | Self::NoGoogleTest(_)
             | Self::SecondCheckout(_)
             | Self::MovedRoot(_)
@@ -75,40 +77,11 @@ impl ResolveError {
             | Self::EmptyName(_)
             | Self::NotText(_)
             | Self::Shard { .. }
-            | Self::Distrust(_)
+            | Self::Hidden { .. }
             | Self::Refused(_)
             | Self::NotVerifiable(_) => ExitCode::Usage,
         }
     }
-}
-
-/// Why a command is refused with `--sandbox` or `--untrusted-tree`.
-#[derive(Debug, thiserror::Error)]
-pub enum DistrustError {
-    #[error(
-        "PATH has '{}', so the tree could replace git or ssh; with --sandbox or --untrusted-tree, remove that from PATH",
-        .0.display()
-    )]
-    Path(PathBuf),
-    #[error(
-        "{} leads through a link of the tree, to {}; with --sandbox or --untrusted-tree, name the target if you mean it",
-        .named.display(),
-        untrusted_text(.target.as_os_str().as_encoded_bytes(), LONG)
-    )]
-    Link { named: PathBuf, target: PathBuf },
-    #[error(
-        "the tree seems to begin at {}, which is not in this checkout, and tests could change all of it; with --sandbox or \
-         --untrusted-tree, name the tree with --root",
-        untrusted_text(.0.as_os_str().as_encoded_bytes(), LONG)
-    )]
-    RootAbove(PathBuf),
-    #[error(
-        "{} is relative to a directory that tests can move; with --sandbox, write it without '..', or run this in the root",
-        .0.display()
-    )]
-    Climbs(PathBuf),
-    #[error("cannot open the tree: {0}")]
-    Open(#[from] io::Error),
 }
 
 /// A part of a tree that belongs to neither the user nor root.
@@ -116,7 +89,7 @@ pub enum DistrustError {
 #[error(
     "cannot use the tree that was found: {} belongs to another user (uid {uid}); if you trust it, pass --root {}",
     path.display(),
-    String::from_utf8_lossy(&flotilla_messages::shell_words::word(root))
+    String::from_utf8_lossy(&shell_words::word(root))
 )]
 pub struct ForeignTree {
     /// The root that was found.

@@ -37,8 +37,6 @@ pub struct Given<'a> {
     pub located: &'a Located,
     pub mode: &'a Mode,
     pub environment: &'a Environment,
-    /// Whether the user has asked for the sandbox, and not only the tree.
-    pub asks_for_sandbox: bool,
 }
 
 impl Given<'_> {
@@ -72,15 +70,12 @@ impl Given<'_> {
             root: located.root.clone(),
             is_root_named: located.is_named,
             no_config: args.tree.no_config,
-            no_tree_config: args.tree.no_tree_config,
             profile: args
                 .tree
                 .profile
                 .clone()
                 .or_else(|| self.profile_of_environment()),
-            untrusted_tree: args.tree.untrusted_tree,
-            sandbox: settings.sandbox,
-            is_sandbox_of_user: self.asks_for_sandbox,
+            sandbox: self.environment.sandbox.is_some(),
             builds: Builds {
                 outdir: settings.outdir.clone(),
                 arch: settings.arch.clone(),
@@ -370,7 +365,7 @@ impl Given<'_> {
                 .text("JOBS")
                 .and_then(|jobs| jobs.parse().ok());
         }
-        let machines = Machines {
+        let mut machines = Machines {
             jobs,
             local_jobs: settings.local_jobs,
             max_heavy_tests: settings.max_heavy_tests,
@@ -386,17 +381,17 @@ impl Given<'_> {
             launch: self.launch(),
             remote: self.remote(),
         };
-        if !args.special.no_capture {
-            return machines;
+        if args.special.no_capture {
+            // The output of one test at a time is shown, and only this machine has it at once.
+            machines.jobs = Some(1);
+            machines.local_jobs = None;
         }
-        // The output of one test at a time is shown, and only this machine has it at once.
-        Machines {
-            jobs: Some(1),
-            local_jobs: None,
-            network: NetworkUse::Off,
-            peer: Vec::new(),
-            ..machines
+        if args.special.no_capture || self.environment.sandbox.is_some() {
+            machines.network = NetworkUse::Off;
+            machines.peer.clear();
+            machines.local_jobs.take_if(|jobs| *jobs == 0);
         }
+        machines
     }
 
     fn network(&self) -> NetworkUse {

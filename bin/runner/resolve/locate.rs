@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use flotilla_messages::System;
 use flotilla_os::PathExt;
 use flotilla_os::files::BUILD_HISTORY_DIR;
+use flotilla_run::request::Environment;
 use flotilla_run::tree::engines::{NoGoogleTest, is_loose_program};
 use flotilla_suites::{SETTINGS_FILE, TreeFeatures, find_root, is_google_test, is_test262};
 
@@ -45,15 +46,25 @@ impl Located {
 }
 
 /// Finds the root: as given, else above the current directory. If the command line names suites, the current directory does
-/// not have to look like a tree.
+/// not have to look like a tree. In the sandbox, the root is never above the current directory.
 ///
 /// # Errors
 /// There is no root, or one that was not given belongs to neither the user nor root.
-pub fn locate(args: &Args) -> Result<Located, ResolveError> {
+pub fn locate(args: &Args, environment: &Environment) -> Result<Located, ResolveError> {
     let mut root = match &args.tree.root {
         Some(given) => Some(given.clone()),
         None => find_root(&here()?).map(project_around),
     };
+    if let Some(view) = &environment.sandbox {
+        // A hidden suite or build could change what kind of tree this is, so this comes first.
+        let mut paths = key_paths(view.checkout());
+        paths.push(view.checkout().join(SETTINGS_FILE));
+        paths.retain(|path| path.is_symlink());
+        check_visible(paths, environment)?;
+        if args.tree.root.is_none() {
+            root.take_if(|root| root != view.checkout());
+        }
+    }
     let mut tests = Vec::new();
     let mut gtest = Vec::new();
     for word in &args.tests {
@@ -87,10 +98,14 @@ pub fn locate(args: &Args) -> Result<Located, ResolveError> {
         }
         (Some(root), _) | (None, Some(root)) => (root, None),
         (None, None) => {
-            return Err(NoGoogleTest::among(&tests).map_or(ResolveError::NoRoot, Into::into));
+            let no_root = ResolveError::NoRoot {
+                is_sandboxed: environment.sandbox.is_some(),
+            };
+            return Err(NoGoogleTest::among(&tests).map_or(no_root, Into::into));
         }
     };
-    if args.tree.root.is_none() {
+    // In the sandbox, another user's tree can do no harm.
+    if args.tree.root.is_none() && environment.sandbox.is_none() {
         check_owners(&root)?;
     }
     let root = root
@@ -151,35 +166,54 @@ const PLACES: [&str; 7] = [
 /// The files that make a directory a suite or a build, besides `NAME.status`.
 const MARKS: [&str; 3] = ["suite.toml", "testcfg.py", "v8_build_config.json"];
 
-/// Checks the root, its suites and its builds.
-///
-/// # Errors
-/// [`ForeignTree`] with the first part that is another user's.
-#[allow(
-    clippy::disallowed_methods,
-    reason = "this runs before the tree is opened, and looks only at owners"
-)]
-fn check_owners(root: &Path) -> Result<(), ForeignTree> {
-    let own = |path: &Path| match owner(path) {
-        Some(uid) => Err(ForeignTree {
-            root: root.to_owned(),
-            path: path.to_owned(),
-            uid,
-        }),
-        None => Ok(()),
-    };
-    own(root)?;
+/// Returns the paths that make up the root, its suites and its builds. Most of them do not exist.
+fn key_paths(root: &Path) -> Vec<PathBuf> {
+    let mut paths = vec![root.to_owned()];
     for place in PLACES.map(|name| root.join(name)) {
         let entries = fs::read_dir(&place).into_iter().flatten().flatten();
         let below = entries.filter(|entry| !entry.file_type().is_ok_and(|kind| kind.is_file()));
         // The history guards itself, and a run can do without it.
         let below = below.filter(|entry| entry.file_name() != BUILD_HISTORY_DIR);
         for dir in std::iter::once(place).chain(below.map(|entry| entry.path())) {
-            own(&dir)?;
             let mut status = dir.file_name().unwrap_or_default().to_owned();
             status.push(".status");
-            own(&dir.join(status))?;
-            MARKS.iter().try_for_each(|name| own(&dir.join(name)))?;
+            paths.push(dir.clone());
+            paths.push(dir.join(status));
+            paths.extend(MARKS.map(|name| dir.join(name)));
+        }
+    }
+    paths
+}
+
+/// Checks the owners of the root, its suites and its builds.
+///
+/// # Errors
+/// [`ForeignTree`] with the first part that is another user's.
+fn check_owners(root: &Path) -> Result<(), ForeignTree> {
+    for path in key_paths(root) {
+        if let Some(uid) = owner(&path) {
+            let root = root.to_owned();
+            return Err(ForeignTree { root, path, uid });
+        }
+    }
+    Ok(())
+}
+
+/// Checks that none of these absolute paths is missing only because it leads out of the sandbox. A run would otherwise
+/// lack a suite without saying so, or use another engine.
+///
+/// # Errors
+/// [`ResolveError::Hidden`], which names the option that adds the path.
+pub fn check_visible(
+    paths: impl IntoIterator<Item = PathBuf>,
+    environment: &Environment,
+) -> Result<(), ResolveError> {
+    let Some(view) = &environment.sandbox else {
+        return Ok(());
+    };
+    for path in paths {
+        if let Some(target) = view.hidden_target(&path) {
+            return Err(ResolveError::Hidden { path, target });
         }
     }
     Ok(())

@@ -3,7 +3,6 @@
 //! Aliases, implications and conflicts of options end here. No later code sees an option.
 
 mod checks;
-mod distrust;
 mod error;
 mod groups;
 mod locate;
@@ -17,7 +16,7 @@ use std::sync::Arc;
 
 use flotilla_os::PathExt;
 use flotilla_run::Request;
-use flotilla_run::request::{Environment, OwnProgram};
+use flotilla_run::request::{Environment, OwnProgram, SandboxView};
 
 pub use self::checks::names_as_text;
 pub use self::error::ResolveError;
@@ -27,7 +26,7 @@ use self::locate::{Located, locate};
 pub use self::mode::{Listing, Mode};
 use super::args::Args;
 use super::args::settings::Settings;
-use super::config::{self, RunnerConfig, Sources};
+use super::config::{self, RunnerConfig, Sources, UserFile};
 
 /// A command line that is refused.
 #[derive(Debug)]
@@ -54,8 +53,8 @@ pub fn resolve(
     environment: &Environment,
     tell: &dyn Fn(String),
 ) -> Result<Request, Refusal> {
-    let located =
-        locate(args).map_err(|error| unconfigured(error, args, mode, environment, None))?;
+    let located = locate(args, environment)
+        .map_err(|error| unconfigured(error, args, mode, environment, None))?;
     let sources = sources(args, &located, environment);
     let config = config::load(&sources).map_err(|error| {
         unconfigured(error.into(), args, mode, environment, Some(&located.root))
@@ -71,13 +70,11 @@ pub fn resolve(
         located: &located,
         mode,
         environment,
-        asks_for_sandbox: config.asks_for_sandbox,
     };
     let without_options = Given {
         args: &Args::default(),
         settings: configured,
         mode: &Mode::Once,
-        asks_for_sandbox: config.is_sandbox_configured,
         ..given
     };
     let request = Request {
@@ -120,11 +117,12 @@ fn sources<'a>(args: &'a Args, located: &'a Located, environment: &'a Environmen
     };
     Sources {
         root: &located.root,
-        root_given: args.tree.root.is_some(),
-        untrusted: args.tree.untrusted_tree,
-        user_directory: environment.config_directory.as_deref(),
+        root_given: args.tree.root.is_some() || environment.sandbox.is_some(),
+        user_file: match environment.sandbox.as_deref() {
+            Some(view) => UserFile::Passed(view.user_config.as_ref()),
+            None => UserFile::In(environment.config_directory.as_deref()),
+        },
         file: !args.tree.no_config,
-        tree_file: !args.tree.no_tree_config,
         profile: args.tree.profile.as_deref(),
         variables: &environment.variables,
         options,
@@ -143,10 +141,6 @@ fn unconfigured(
         .or(environment.here.as_deref())
         .unwrap_or(Path::new("."));
     let located = Located::assumed(dir.to_owned());
-    let of_user = config::load(&Sources {
-        tree_file: false,
-        ..sources(args, &located, environment)
-    });
     let sources = Sources {
         file: false,
         profile: None,
@@ -160,18 +154,9 @@ fn unconfigured(
         located: &located,
         mode,
         environment,
-        asks_for_sandbox: false,
     }
     .request();
-    // The files might have asked for the sandbox, so the links of the tree are not trusted. A tree can also hide all signs
-    // that it is one, and the user's own file counts then too.
-    let is_trusted = root.is_none() && of_user.is_ok_and(|config| !config.asks_for_sandbox);
-    request.subject.untrusted_tree |= !is_trusted;
-    // Without a root, any link on the way to a report may be the tree's.
-    if root.is_none() && request.subject.is_confined() && *mode != Mode::Inquiry {
-        request.subject.root = dir.ancestors().last().unwrap_or(dir).to_owned();
-    }
-    // They might have named another build, so the place of the record is unknown.
+    // The files might have named another build, so the place of the record is unknown.
     request.outputs.record = false;
     Refusal {
         error,
@@ -179,9 +164,12 @@ fn unconfigured(
     }
 }
 
+/// The variable in which the outer process of `--sandbox` passes the [`SandboxView`], as JSON.
+pub const SANDBOX_VIEW_VARIABLE: &str = "FLOTILLA_SANDBOX_VIEW";
+
 /// Returns this process as it is now.
 pub fn current_environment() -> Environment {
-    Environment {
+    let mut environment = Environment {
         argv: std::env::args_os().collect(),
         here: std::env::current_dir()
             .and_then(|here| here.real_path())
@@ -190,7 +178,16 @@ pub fn current_environment() -> Environment {
         cache_directory: xdg_directory("XDG_CACHE_HOME", ".cache"),
         config_directory: xdg_directory("XDG_CONFIG_HOME", ".config"),
         program: OwnProgram::new(flotilla_os::machine::program_path()),
+        sandbox: None,
+    };
+    if let Ok(json) = std::env::var(SANDBOX_VIEW_VARIABLE)
+        && let Ok(view) = serde_json::from_str::<SandboxView>(&json)
+    {
+        environment.variables = view.variables.clone().into();
+        environment.cache_directory = Some(view.cache.clone().into());
+        environment.sandbox = Some(Arc::new(view));
     }
+    environment
 }
 
 /// Returns our directory below the one that `variable` names, else below `in_home` in the user's home.

@@ -2,10 +2,8 @@
 
 use flotilla_run::Request;
 use flotilla_run::tree::left_out::how_to_fetch_data;
-use flotilla_run::tree::root::TreeRoot;
 use flotilla_suites::SETTINGS_FILE;
 
-use super::Mode;
 use super::groups::Given;
 use crate::runner::config::RunnerConfig;
 
@@ -24,14 +22,6 @@ pub fn of_settings(config: &RunnerConfig, given: &Given<'_>) -> Vec<String> {
             root.display()
         ));
     }
-    let mut from_tree = config.from_tree.clone();
-    from_tree.retain(|setting| given.args.verbose || !is_routine(setting));
-    if !from_tree.is_empty() {
-        notes.push(format!(
-            "the tree's runner.toml sets {}",
-            from_tree.join(", ")
-        ));
-    }
     notes.extend(
         config
             .warnings
@@ -41,38 +31,10 @@ pub fn of_settings(config: &RunnerConfig, given: &Given<'_>) -> Vec<String> {
     notes
 }
 
-/// Whether a setting of the tree, as `key = value`, is one that any project has. It gives the tree no power that its tests
-/// lack, and the first line of a run names the engine.
-fn is_routine(setting: &str) -> bool {
-    const ROUTINE: [&str; 10] = [
-        "shell",
-        "shell-dir",
-        "host",
-        "outdir",
-        "gtest",
-        "test-root",
-        "test262",
-        "wpt",
-        "expectations",
-        "no-network",
-    ];
-    setting
-        .split_once(" = ")
-        .is_some_and(|(key, _)| ROUTINE.contains(&key))
-}
-
 /// Returns the lines about the options of a run.
 pub fn of_options(given: &Given<'_>, request: &Request) -> Vec<String> {
     let args = given.args;
     let mut notes = of_executors(given, request);
-    let runs_tests = matches!(given.mode, Mode::Once | Mode::Watch | Mode::UntilFail);
-    let runs_here = runs_tests && request.machines.local_jobs != Some(0);
-    if runs_here && request.subject.untrusted_tree && !request.subject.sandbox {
-        notes.push(
-            "warning: --untrusted-tree does not confine the tests on this machine; --sandbox does"
-                .into(),
-        );
-    }
     if args.no_stress {
         notes.push("--no-stress: use --variants=default,nocrankshaft".into());
     }
@@ -97,10 +59,8 @@ pub fn of_options(given: &Given<'_>, request: &Request) -> Vec<String> {
                 .into(),
         );
     }
-    if (args.download_data || args.download_data_only)
-        && let Ok(root) = TreeRoot::new(request, None)
-    {
-        notes.extend(how_to_fetch_data(&root, &request.subject));
+    if args.download_data || args.download_data_only {
+        notes.extend(how_to_fetch_data(&request.root(), &request.subject));
     }
     notes
 }

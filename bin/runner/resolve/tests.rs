@@ -22,7 +22,7 @@ no-network = true
 ";
 
 /// Command lines with the names of their snapshots. A word `NAME=VALUE` in capitals is a variable.
-const COMMAND_LINES: [(&str, &str); 36] = [
+const COMMAND_LINES: [(&str, &str); 35] = [
     (
         "shorthand_in_a_variable",
         "FLOTILLA_RUNNER__NO_VARIANTS=true FLOTILLA_RUNNER__ISOLATES=false",
@@ -34,7 +34,6 @@ const COMMAND_LINES: [(&str, &str); 36] = [
     ("subcommand_among_tests", "mjsunit history"),
     ("test_list", "--test-list /lists/smoke.txt"),
     ("no_config", "--no-config"),
-    ("no_tree_config", "--no-tree-config"),
     ("profile", "--profile ci"),
     (
         "profile_of_environment",
@@ -270,11 +269,13 @@ fn the_command_for_a_rerun_resolves_to_the_same_tests() {
 #[test]
 fn every_option_changes_the_request() {
     const VALUES: [&str; 6] = ["7", "2/9", "0,4", "grpc://a", "127.0.0.1:1", "/a"];
-    // The first three end the program, the next only prints, and the last needs a checkout of Node.js.
-    const OTHERS: [&str; 5] = [
+    // The first three end the program, the next acts before any request exists, the next only prints, and the last
+    // needs a checkout of Node.js.
+    const OTHERS: [&str; 6] = [
         "help",
         "help-all",
         "version",
+        "sandbox",
         "download-data",
         "isolate-network",
     ];

@@ -1,10 +1,5 @@
 //! The state that the functions of a realm share, its buffered output, and how a function is defined.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "the built-in shell runs as a test, and reads what the test may read"
-)]
-
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::io::{self, BufWriter, Write};

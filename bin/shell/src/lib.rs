@@ -17,7 +17,6 @@
 //! A harness that reads, quits or draws a random number is left to the forks. One that reads the clock sees the time at
 //! which it was prepared, and `performance.now()` counts from then.
 
-#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 #![cfg_attr(
     windows,
     allow(dead_code, reason = "only the fork server prepares realms in advance")

@@ -16,8 +16,6 @@
 //! are too long to be kept while they go by, and then shows the [`difference`] from the expected file. Most judges follow
 //! the runner of V8, Node or test262 line by line, and their modules name the source.
 
-#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
-
 mod allocations;
 mod checks;
 mod crash;

@@ -69,17 +69,8 @@ pub const BUILD_HISTORY_DIR: &str = ".flotilla";
 /// Checks one file or directory, which need not exist.
 ///
 /// # Errors
-/// The file is a link, or another user's, or it is a [`BUILD_HISTORY_DIR`] with a link above it. Its path had none when it was
-/// chosen, so a test has put the link there.
+/// The file is a link, or another user's.
 pub fn check_not_planted(path: &Path) -> io::Result<()> {
-    if path.ends_with(BUILD_HISTORY_DIR)
-        && let Some(link) = path.ancestors().skip(1).find(|above| above.is_symlink())
-    {
-        return Err(io::Error::other(format!(
-            "{} has become a symbolic link",
-            link.display()
-        )));
-    }
     let found = match path.symlink_metadata() {
         // Another runner has just removed its journal.
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),

@@ -11,8 +11,6 @@ use std::os::unix::fs::{
 use std::path::Path;
 use std::time::UNIX_EPOCH;
 
-use crate::ReadRoot;
-
 use rustix::fs::{AtFlags, CWD, FileType, FlockOperation, Mode, OFlags};
 use rustix::io::retry_on_intr;
 
@@ -37,14 +35,6 @@ impl From<&Metadata> for FileStamp {
 pub struct Directory(OwnedFd);
 
 impl Directory {
-    /// Opens a directory by the rules of a root.
-    ///
-    /// # Errors
-    /// As [`ReadRoot::open_any`].
-    pub fn open_in(root: &ReadRoot, path: &Path) -> io::Result<Self> {
-        Ok(Self(root.open_any(path)?.into()))
-    }
-
     /// Opens a directory, following links.
     ///
     /// # Errors
@@ -212,7 +202,11 @@ pub(crate) fn link_below(dir: &cap_std::fs::Dir, target: &Path, link: &Path) -> 
 
 /// Whether an attempt to replace or remove a file has failed only because the file is mounted in its place, as containers do.
 pub fn is_held_in_place(error: &io::Error) -> bool {
-    error.kind() == io::ErrorKind::ResourceBusy
+    // The directory around such a file is read-only with `--sandbox`.
+    matches!(
+        error.kind(),
+        io::ErrorKind::ResourceBusy | io::ErrorKind::ReadOnlyFilesystem
+    )
 }
 
 /// Does nothing: no program can keep others from replacing a file.

@@ -19,7 +19,6 @@ use windows_sys::Win32::Storage::FileSystem::{
 };
 
 use super::FileStamp;
-use crate::ReadRoot;
 
 /// The high half of the offset of the byte that is locked while a file is being written. A lock on Windows keeps
 /// others from reading the locked bytes, so this one lies far beyond the end of any file.
@@ -48,15 +47,6 @@ impl From<&Metadata> for FileStamp {
 pub struct Directory(PathBuf);
 
 impl Directory {
-    /// Opens a directory by the rules of a root.
-    ///
-    /// # Errors
-    /// As [`ReadRoot::open_any`].
-    pub fn open_in(root: &ReadRoot, path: &Path) -> io::Result<Self> {
-        root.check(path)?;
-        Ok(Self(root.join(path)))
-    }
-
     /// Remembers the path of a directory.
     ///
     /// # Errors

@@ -4,7 +4,6 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use crate::ReadRoot;
 use crate::files::{dir_builder, is_own};
 use crate::process::backend::remove_tree;
 use crate::process::marker::RunId;
@@ -47,19 +46,6 @@ pub fn make(dir: &Path) -> io::Result<()> {
             }
         }
         made => made,
-    }
-}
-
-/// As [`make`], for a directory that the tree at `root` may have on its way.
-///
-/// # Errors
-/// As for [`make`], or a link of the tree is in the way.
-pub fn make_beside(root: &ReadRoot, dir: &Path) -> io::Result<()> {
-    let destination = root.destination(dir);
-    if destination.is_exposed() {
-        destination.create_directory().map(drop)
-    } else {
-        make(dir)
     }
 }
 

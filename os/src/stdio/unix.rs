@@ -40,6 +40,18 @@ pub fn keep_descriptors() {
     keep_one_by_one();
 }
 
+/// Lets the processes that this one starts from now on inherit a descriptor, under the same number.
+///
+/// # Errors
+/// The descriptor is not open.
+pub fn inherit_descriptor(descriptor: RawFd) -> io::Result<()> {
+    // SAFETY: The call takes no pointer and closes nothing. If the descriptor is not open, it only fails.
+    if unsafe { libc::fcntl(descriptor, libc::F_SETFD, 0) } != 0 {
+        return Err(io::Error::last_os_error());
+    }
+    Ok(())
+}
+
 fn keep_one_by_one() {
     let Ok(entries) = fs::read_dir("/dev/fd") else {
         return;

@@ -9,8 +9,9 @@ use std::io::{self, Read, Write};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::OpenOptionsExt;
 
+use nix::sys::signal::{SigSet, SigmaskHow, Signal};
 use rustix::fs::OFlags;
-use rustix::process::getpgrp;
+use rustix::io::Errno;
 use rustix::termios::{
     LocalModes, OptionalActions, QueueSelector, tcflush, tcgetattr, tcgetpgrp, tcsetattr,
 };
@@ -19,17 +20,52 @@ use super::TypedKeys;
 
 /// Whether standard output is the terminal of this process, and not of others (`setsid`).
 pub fn owns_output() -> bool {
-    tcgetpgrp(io::stdout()).is_ok()
+    is_controlling(io::stdout())
 }
 
 /// Whether standard input is the terminal of this process.
 pub fn owns_input() -> bool {
-    tcgetpgrp(io::stdin()).is_ok()
+    is_controlling(io::stdin())
 }
 
 /// Returns true if this process is in the terminal's foreground. In the background (`runner &`), somebody types there.
 pub fn in_foreground() -> bool {
-    tcgetpgrp(io::stdout()) == Ok(getpgrp())
+    is_foreground_of(io::stdout())
+}
+
+/// The error of `tcgetpgrp` if the foreground group was created outside this process's PID namespace, as with `--sandbox`.
+const GROUP_HAS_NO_ID: Errno = Errno::OPNOTSUPP;
+
+fn is_controlling(terminal: impl AsFd) -> bool {
+    matches!(tcgetpgrp(terminal), Ok(_) | Err(GROUP_HAS_NO_ID))
+}
+
+fn is_foreground_of(terminal: impl AsFd) -> bool {
+    match tcgetpgrp(terminal) {
+        // Unlike rustix, nix allows for a group whose id is 0 in this namespace.
+        Ok(group) => group.as_raw_nonzero().get() == nix::unistd::getpgrp().as_raw(),
+        Err(GROUP_HAS_NO_ID) => may_read_terminal().unwrap_or(false),
+        Err(_) => false,
+    }
+}
+
+/// Tells foreground from background without ids: while SIGTTIN is blocked, a read in the background fails with EIO
+/// (POSIX.1-2024, 11.1.4). The read is empty, so it takes no input.
+fn may_read_terminal() -> io::Result<bool> {
+    let terminal = open_terminal()?;
+    let mask = SigSet::from(Signal::SIGTTIN).thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
+    let read = rustix::io::read(&terminal, &mut [0_u8; 0]);
+    mask.thread_set_mask()?;
+    Ok(read != Err(Errno::IO))
+}
+
+/// Opens the controlling terminal for reads and writes that never wait.
+fn open_terminal() -> io::Result<File> {
+    File::options()
+        .read(true)
+        .write(true)
+        .custom_flags(OFlags::NONBLOCK.bits().cast_signed())
+        .open("/dev/tty")
 }
 
 /// The controlling terminal of this process, and the local modes (such as the echo of typed keys) that a run switches
@@ -55,15 +91,8 @@ impl TerminalModes {
             TypedKeys::Hidden => LocalModes::ECHO,
             TypedKeys::Read => LocalModes::ECHO | LocalModes::ICANON,
         };
-        let no_wait = OFlags::NONBLOCK.bits().cast_signed();
-        let terminal = File::options()
-            .read(true)
-            .write(true)
-            .custom_flags(no_wait)
-            .open("/dev/tty")
-            .ok()?;
         Some(Self {
-            terminal,
+            terminal: open_terminal().ok()?,
             unwanted,
             off: LocalModes::empty(),
         })
@@ -142,7 +171,7 @@ impl TerminalModes {
     }
 
     fn in_foreground(&self) -> bool {
-        tcgetpgrp(&self.terminal) == Ok(getpgrp())
+        is_foreground_of(&self.terminal)
     }
 }
 

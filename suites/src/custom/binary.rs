@@ -16,10 +16,6 @@ const MAX_MEBIBYTES: u64 = 16 << 10;
 
 /// Returns whether a file is a program that contains GoogleTest's option names. It is not run to find that out: any
 /// other program may do harm when it is asked for its tests.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "the program may lie anywhere, and is only searched for the names of options"
-)]
 pub fn is_google_test(path: &Path) -> bool {
     if !path.is_file() || !has_execute_bit(path) {
         return false;
@@ -34,7 +30,7 @@ pub fn is_google_test(path: &Path) -> bool {
             *found |= memchr::memmem::find(&window, option.as_bytes()).is_some();
         }
     };
-    let files = ReadRoot::unconfined("").with_limit(MAX_MEBIBYTES);
+    let files = ReadRoot::default().with_limit(MAX_MEBIBYTES);
     if let Err(error) = files.read_in_pieces(path, <[u8]>::len, search) {
         log::debug!("cannot read {}: {error}", path.display());
     }

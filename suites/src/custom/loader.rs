@@ -65,10 +65,6 @@ impl CustomLoader {
 }
 
 /// Returns whether a file is among the tests of the custom suite in `dir`, if that is one. Neither path has links.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "the suite may be in any tree, and the answer only keeps a file from being overwritten"
-)]
 pub fn has_test_file(dir: &Path, file: &Path) -> bool {
     let Ok((
         Config {
@@ -79,7 +75,7 @@ pub fn has_test_file(dir: &Path, file: &Path) -> bool {
             ..
         },
         _,
-    )) = config(&ReadRoot::unconfined(""), dir)
+    )) = config(&ReadRoot::default(), dir)
     else {
         return false;
     };

@@ -125,10 +125,6 @@ pub trait TreeKind: Loader {
 }
 
 /// Returns whether `is_suite` holds for any entry of the directory `suites`. It gets the entry's path and name.
-#[allow(
-    clippy::disallowed_methods,
-    reason = "this runs before the tree is opened, and passes on no name"
-)]
 pub fn any_suite(suites: &Path, is_suite: impl Fn(&Path, &str) -> bool) -> bool {
     let mut entries = fs::read_dir(suites).into_iter().flatten().flatten();
     entries.any(|entry| is_suite(&entry.path(), &entry.file_name().to_string_lossy()))

@@ -558,11 +558,6 @@ pub enum OwnRunnerError {
     /// The tree is too old.
     #[error("cannot ask tools/run-tests.py: before V8 9.8 it needs Python 2")]
     Python2,
-    /// The user has forbidden to run the tree's code.
-    #[error(
-        "cannot ask the tree's own runner: that runs its Python, which --untrusted-tree forbids"
-    )]
-    Untrusted,
     /// The runner needs a build.
     #[error("cannot ask {0}: it needs a build; choose one with --outdir")]
     NoBuild(&'static str),

@@ -108,8 +108,6 @@ pub struct Options {
     pub lang: Option<String>,
     /// How commands that list tests are run.
     pub listings: Listings,
-    /// Whether Python must not evaluate the tree's tables (`--untrusted-tree`).
-    pub untrusted: bool,
     /// The engine that runs the tests.
     pub shell: Shell,
     /// The directory of the shells (`--shell-dir`), relative to the root, which replaces the build's.
@@ -146,13 +144,9 @@ impl Options {
 }
 
 impl Default for Options {
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "this is the current directory; a run passes its own root"
-    )]
     fn default() -> Self {
         Self {
-            root: ReadRoot::unconfined(""),
+            root: ReadRoot::default(),
             test_root: None,
             test262: None,
             wpt: None,
@@ -191,7 +185,6 @@ impl Default for Options {
             sanitizer_options: BTreeMap::new(),
             lang: None,
             listings: Listings::default(),
-            untrusted: false,
             shell: Shell::default(),
             shell_dir: None,
             host: None,

@@ -70,7 +70,7 @@ impl NodeCheckout {
             .map(special_command)
             .transpose()?
             .unwrap_or_default();
-        let runtime = Runtime::choose(run.root(), options.host.as_deref(), &binary)?;
+        let runtime = Runtime::choose(options.host.as_deref(), &binary)?;
         let status = status_files(run)?;
         let is_wrapped = !run.prefix.is_empty() || !around[0].is_empty();
         let facts = ask(run, &binary, &runtime, is_wrapped, warnings)?;

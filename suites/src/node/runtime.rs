@@ -12,7 +12,6 @@ use std::time::Instant;
 
 use flotilla_messages::untrusted::{LONG, untrusted_lines};
 use flotilla_messages::{ListCommand, ListOutput};
-use flotilla_os::ReadRoot;
 use serde::Deserialize;
 
 use crate::kit::error::{HostError, ListError};
@@ -105,11 +104,7 @@ impl Runtime {
     }
 
     /// Returns the runtime that `--host` names, or else the one whose name begins the name of the shell's file.
-    pub(super) fn choose(
-        root: &ReadRoot,
-        host: Option<&str>,
-        shell: &Path,
-    ) -> Result<Self, HostError> {
+    pub(super) fn choose(host: Option<&str>, shell: &Path) -> Result<Self, HostError> {
         let file_name = shell
             .file_name()
             .unwrap_or_default()
@@ -126,8 +121,7 @@ impl Runtime {
         if let Some((_, text)) = KINDS.iter().find(|(kind, _)| *kind == name) {
             return Self::parse(name, text);
         }
-        let (files, path) = root.for_named(name.as_ref());
-        match files.read(path) {
+        match flotilla_os::read(name.as_ref()) {
             Ok(bytes) => Self::parse(name, &String::from_utf8_lossy(&bytes)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Err(HostError::Unknown {
                 kinds: KINDS.map(|(kind, _)| kind).join(" "),
@@ -369,7 +363,7 @@ mod tests {
     #[test]
     fn the_name_of_the_shell_chooses_the_host_and_unknown_ones_are_forks_of_node() {
         let args = |shell: &str| {
-            Runtime::choose(&ReadRoot::default(), None, Path::new(shell))
+            Runtime::choose(None, Path::new(shell))
                 .unwrap()
                 .args
                 .join(" ")
@@ -380,7 +374,7 @@ mod tests {
             Default::default()
         );
         assert!(
-            Runtime::choose(&ReadRoot::default(), Some("rhino"), Path::new("x"))
+            Runtime::choose(Some("rhino"), Path::new("x"))
                 .unwrap_err()
                 .to_string()
                 .contains("node bun deno")
@@ -389,7 +383,7 @@ mod tests {
 
     #[test]
     fn flags_are_translated_or_dropped_with_their_values() {
-        let deno = Runtime::choose(&ReadRoot::default(), Some("deno"), Path::new("x")).unwrap();
+        let deno = Runtime::choose(Some("deno"), Path::new("x")).unwrap();
         let mut env = BTreeMap::new();
         let flags =
             words("--expose-gc --require a.js --no_warnings --allow-natives-syntax --title=a_b");
@@ -406,7 +400,7 @@ mod tests {
     /// Bun ignores `--expose_gc` in silence.
     #[test]
     fn a_flag_is_passed_on_in_the_spelling_of_its_rule() {
-        let bun = Runtime::choose(&ReadRoot::default(), Some("bun"), Path::new("x")).unwrap();
+        let bun = Runtime::choose(Some("bun"), Path::new("x")).unwrap();
         let flags = words("--expose_gc --dns_result_order=a_b --require c_d.js");
         let args = bun.args(&flags, false, &mut BTreeMap::new());
         assert_eq!(

@@ -45,7 +45,7 @@ impl NodeTree {
         let mut run = facts(options)?;
         let tests = &run.options.tests;
         let runs_default = tests.is_empty() || tests.iter().any(|it| it == DEFAULT);
-        if unknown_runner.is_some() && runs_default && !run.options.untrusted {
+        if unknown_runner.is_some() && runs_default {
             ask_for_default_suites(&mut run);
         }
         Ok(Self {

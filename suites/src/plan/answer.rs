@@ -177,11 +177,6 @@ impl Inquiry<'_> {
         &self,
         suites: &[&Suite],
     ) -> Result<(&'static str, BTreeMap<String, Vec<OwnTest>>), AnswerError> {
-        if self.run.options.untrusted {
-            return Err(AnswerError::NotAsked(
-                "--untrusted-tree does not allow it".into(),
-            ));
-        }
         let is_asked = |selector: &&Selector| suites.iter().any(|it| it.name == selector.suite);
         let selectors: Vec<_> = self.selectors.iter().filter(is_asked).collect();
         let question = self.tree.question(&selectors);

@@ -101,21 +101,6 @@ impl Tree {
 }
 
 impl Inputs {
-    /// Returns the inputs of a command that is no test, by the absolute paths of its programs.
-    pub fn from_programs(root: &Path, programs: Vec<PathBuf>) -> Self {
-        let mut inputs = Self::default();
-        let mut dirs = Vec::new();
-        for program in &programs {
-            match program.strip_prefix(root) {
-                Ok(inside) => inputs.engines.extend(with_what_it_loads(root, inside)),
-                Err(_) => {
-                    inputs.add_outside(program, &mut dirs);
-                }
-            }
-        }
-        Self { programs, ..inputs }
-    }
-
     /// Adds the inputs of another product. Engines outside the tree get directories that this product does not use.
     pub fn merge(&mut self, other: Self) {
         let Self {
@@ -287,10 +272,6 @@ fn all_but_the_build(run: &RunFacts) -> impl Iterator<Item = PathBuf> {
 
 /// Returns the engine and the files beside it that it loads, relative to the root. A link counts only if it stays in the
 /// root or with the engine, or leads to a library: otherwise a tree could have any of the user's files sent along.
-#[allow(
-    clippy::disallowed_methods,
-    reason = "an engine may lie anywhere, and each of these files must be granted later"
-)]
 fn with_what_it_loads(root: &Path, engine: &Path) -> Vec<PathBuf> {
     let dir = engine.parent().unwrap_or(Path::new(""));
     let loaded = |name: &Path| {

@@ -9,7 +9,7 @@ use flotilla_os::PathExt;
 
 use crate::custom::CustomLoader;
 use crate::kind::{Loader, RunFacts, TreeKind, any_suite};
-use crate::kit::error::{OpenError, ReadError};
+use crate::kit::error::OpenError;
 use crate::kit::options::Options;
 use crate::node::NodeTree;
 use crate::test262::Test262Tree;
@@ -76,12 +76,6 @@ impl Kinds {
             Box::new(Arc::new(V8Tree::read(options, has_only_custom_suites)?))
         };
         let run = Arc::clone(own.facts());
-        // The history is written there, and a directory may be a build although no file of it was read.
-        if let Some(dir) = &run.build.dir
-            && dir.exists()
-        {
-            run.root().check(dir).map_err(ReadError::at(dir))?;
-        }
         Ok(Self {
             own,
             custom: CustomLoader::new(run)?,
@@ -187,10 +181,6 @@ fn is_suite(dir: &Path, name: &str) -> bool {
 }
 
 /// Returns the suite that an existing file belongs to, in whatever tree it lies. No program is run to find that out.
-#[allow(
-    clippy::disallowed_methods,
-    reason = "the file may be in any tree, and the answer only keeps it from being overwritten"
-)]
 pub fn suite_of_file(file: &Path) -> Option<String> {
     let file = file.real_path().ok().filter(|file| file.is_file())?;
     let name_of = |path: &Path| {

@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::judge::PhaseSigns;
 use flotilla_messages::{Arg, Phase, Program, Trial, Uncaught};
-use flotilla_os::ReadRoot;
 use serde::Deserialize;
 use toml::Spanned;
 
@@ -222,26 +221,27 @@ impl Host {
         Self::parse(kind, text, |_| Ok(prelude.to_owned()))
     }
 
-    /// Returns the host of this kind, or the one that this file describes (`--host`), for a run in the tree at `root`. If
-    /// the file is the tree's, so is the prelude that it names.
+    /// Returns the host of this kind, or the one that this file describes (`--host`).
     ///
     /// # Errors
     /// [`HostError`]: an unknown name, a file that cannot be read, or invalid contents.
-    pub fn named_in(root: &ReadRoot, name: &str) -> Result<Self, HostError> {
+    pub fn load(name: &str) -> Result<Self, HostError> {
         let Err(unknown) = shipped(name) else {
             return Self::named(name);
         };
-        let (files, path) = root.for_named(name.as_ref());
-        match files.read(&path) {
+        let path = Path::new(name);
+        match flotilla_os::read(path) {
             Ok(bytes) => Self::parse(name, &String::from_utf8_lossy(&bytes), |prelude| {
                 let path = path.with_file_name(prelude);
-                let bytes = files
-                    .read(&path)
-                    .map_err(|source| HostError::Read { path, source })?;
+                let bytes =
+                    flotilla_os::read(&path).map_err(|source| HostError::Read { path, source })?;
                 Ok(String::from_utf8_lossy(&bytes).into_owned())
             }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Err(unknown),
-            Err(source) => Err(HostError::Read { path, source }),
+            Err(source) => Err(HostError::Read {
+                path: path.to_owned(),
+                source,
+            }),
         }
     }
 

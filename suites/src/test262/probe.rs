@@ -79,7 +79,7 @@ const CANNOT_BLOCK: &str = "typeof Atomics === 'object' && (function () { \
 /// A host that cannot be read, or a shell on which tests cannot run.
 pub fn host_of(run: &RunFacts) -> Result<(Host, Option<String>), HostError> {
     let shell = match (&run.options.host, run.engine()) {
-        (Some(name), _) => return Ok((Host::named_in(run.root(), name)?, None)),
+        (Some(name), _) => return Ok((Host::load(name)?, None)),
         (None, Program::Builtin) => return Ok((Host::builtin()?, None)),
         (None, Program::Shell(shell)) => shell.relative(),
     };
@@ -321,7 +321,7 @@ impl ShellProbe {
         let mut command: Vec<OsString> = run.prefix.iter().map(OsString::from).collect();
         command.push(program.resolve(run.root()));
         command.extend(run.build.extra_flags.iter().map(OsString::from));
-        let (dir, files) = create_files(run.root()).map_err(|error| HostError::Probe {
+        let (dir, files) = create_files().map_err(|error| HostError::Probe {
             shell: shell.clone(),
             source: error.into(),
         })?;
@@ -569,7 +569,7 @@ impl ShellProbe {
         check: &HostCheck,
         name: &str,
     ) -> Result<(ReadRoot, TestSource), HostError> {
-        let root = ReadRoot::confined(self.dir.path(), []).map_err(|error| self.error(error))?;
+        let root = ReadRoot::new(self.dir.path());
         let file = format!("test/{name}.js");
         let text = format!("/*---\n{}\n---*/\n{}\n", check.matter, check.code).into_bytes();
         self.files
@@ -657,14 +657,8 @@ impl ShellProbe {
 }
 
 /// Creates the directory with the files of the checks.
-fn create_files(root: &ReadRoot) -> std::io::Result<(TempDir, WriteRoot)> {
-    // A sandbox sees the tree, but has a temporary directory of its own.
-    let parent = if root.is_confined() {
-        root.to_path_buf()
-    } else {
-        std::env::temp_dir()
-    };
-    let dir = TempDir::with_prefix_in(".flotilla-probe-", parent)?;
+fn create_files() -> std::io::Result<(TempDir, WriteRoot)> {
+    let dir = TempDir::with_prefix(".flotilla-probe-")?;
     let files = WriteRoot::open(dir.path())?;
     files.create_dirs("harness".as_ref())?;
     files.create_dirs("test".as_ref())?;

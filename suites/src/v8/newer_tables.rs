@@ -151,9 +151,6 @@ struct TableReader {
 
 impl TableReader {
     fn open(options: &Options) -> Self {
-        if options.untrusted {
-            return Self::from_text(&options.root, "--untrusted-tree does not allow it");
-        }
         Self::from_python(options)
             .unwrap_or_else(|error| Self::from_text(&options.root, &error.to_string()))
     }

@@ -6,7 +6,7 @@ cd ~/pull-request || return
 printf 'kind = "files"\nfiles = "*.sh"\ncommand = "sh {file}"\n' >test/checks/suite.toml
 echo 'echo hello' >test/checks/hello.sh
 
-# With less than full confinement, runner prints a warning or refuses, and the page shows neither.
+# Without user namespaces, runner refuses to start.
 if ! complaint=$(runner --sandbox --no-history --no-record 2>&1 >/dev/null) || [ -n "$complaint" ]; then
   lacks "full confinement ($complaint)"
 fi

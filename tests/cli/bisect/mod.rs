@@ -144,7 +144,7 @@ fn what_cannot_be_bisected_is_refused() {
         2,
         &["passed 100 times"],
     );
-    for option in ["--sandbox", "--html=page.html", "--stress=2", "--watch"] {
+    for option in ["--html=page.html", "--stress=2", "--watch"] {
         says(&bisect(&tree, BUILD, &[option]), 2, &["bisect cannot use "]);
     }
     tree.file("number", "my work");

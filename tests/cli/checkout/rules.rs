@@ -1,15 +1,23 @@
 //! Rules that changed after V8 13.8. Each holds if, and only if, the tree's runner has its code.
 //!
-//! The runs are `--untrusted-tree`, so that the pieces of code are only read and need no context.
+//! The runs have no working Python, so that the pieces of code are only read and need no context.
 
 use std::fs;
 
 use serde_json::json;
 
 use super::newest::*;
-use support::{Fixture, says};
+use support::{Fixture, Ran, says};
 
-const AS_TEXT: &str = "--untrusted-tree";
+/// Runs the runner with a Python that fails, so that it reads the tree's code as text.
+fn as_text(tree: &Fixture, args: &[&str]) -> Ran {
+    run_with(tree, "PATH", &path_tree(tree, "exit 1"), args)
+}
+
+/// Returns the first test that is listed without Python.
+fn listed_as_text(tree: &Fixture, args: &[&str]) -> serde_json::Value {
+    first(&as_text(tree, &[&["--list-format=json"], args].concat()))
+}
 
 /// Adds a piece of code to a file of the runner, where no table is affected by it.
 fn add_code(tree: &Fixture, file: &str, code: &str) {
@@ -27,9 +35,9 @@ fn build_with(tree: &Fixture, keys: &[&str]) {
 /// Checks that a test has one exit code without a piece of code in the runner, and the other one with it.
 #[track_caller]
 fn decides(tree: &Fixture, test: &str, (file, code): (&str, &str), [without, with]: [i32; 2]) {
-    says(&tree.run(&[AS_TEXT, test]), without, &[]);
+    says(&as_text(tree, &[test]), without, &[]);
     add_code(tree, file, code);
-    says(&tree.run(&[AS_TEXT, test]), with, &[]);
+    says(&as_text(tree, &[test]), with, &[]);
 }
 
 #[test]
@@ -39,7 +47,7 @@ fn builds_get_the_variables_that_the_runner_sets() {
         &tree,
         &["asan", "memory_corruption_api", "sandbox_hardware_support"],
     );
-    let env = || listed(&tree, &[AS_TEXT, "mjsunit/plain"])["env"].clone();
+    let env = || listed_as_text(&tree, &["mjsunit/plain"])["env"].clone();
     let asan = |leaks| {
         format!("allow_user_segv_handler=1:allocator_may_return_null=1:detect_leaks={leaks}")
     };
@@ -69,7 +77,7 @@ fn status_files_get_the_variables_that_the_runner_has() {
     let tree = tree();
     tree.status("[['all_arm64_features or no_simd_hardware', {'plain': [SKIP]}]]");
     let is_skipped =
-        |more: &str| listed(&tree, &[AS_TEXT, more, "mjsunit/plain"])["skipped"] != json!(false);
+        |more: &str| listed_as_text(&tree, &[more, "mjsunit/plain"])["skipped"] != json!(false);
     let all_features = "--extra-flags=--sim-arm64-optional-features=all";
     assert!(!is_skipped(all_features));
     add_code(
@@ -154,7 +162,7 @@ fn files_are_passed_by_relative_paths() {
     );
     tree.test("plain", "exit 1");
     let command = "--test test/mjsunit/mjsunit.js test/mjsunit/plain.js";
-    says(&tree.run(&[AS_TEXT, "mjsunit/plain"]), 1, &[command]);
+    says(&as_text(&tree, &["mjsunit/plain"]), 1, &[command]);
     says(&tree.subcommand(&["runs", "replay"]), 1, &[command]);
 }
 
@@ -199,9 +207,9 @@ fn expected_output_is_compared_as_the_runner_does() {
         "inspector/i",
         "printf '==\\nhello\\n==\\nwrong\\n==\\n'",
     );
-    says(&tree.run(&[AS_TEXT, "inspector/i"]), 0, &[]);
+    says(&as_text(&tree, &["inspector/i"]), 0, &[]);
     replace(&tree, lines, "      return False", "\n    return False");
-    says(&tree.run(&[AS_TEXT, "inspector/i"]), 1, &["wrong"]);
+    says(&as_text(&tree, &["inspector/i"]), 1, &["wrong"]);
 }
 
 #[test]
@@ -238,7 +246,7 @@ fn filecheck_has_stderr_and_the_exit_code() {
     tree.file(config, "def later():\n  f(expect_d8_fails=self.is_odd)\n");
     let unknown = "test/filecheck/testcfg.py: cannot read which tests must crash";
     says(
-        &tree.run(&[AS_TEXT, "--list-format=json", "filecheck"]),
+        &as_text(&tree, &["--list-format=json", "filecheck"]),
         0,
         &[&format!("\"doubt\":\"{unknown}")],
     );
@@ -253,7 +261,7 @@ fn suites_pass_what_their_configuration_names() {
         "/*---\nflags: [CanBlockIsFalse]\n---*/",
     );
     let blocks = || {
-        !listed(&tree, &[AS_TEXT, "test262"])["argv"]
+        !listed_as_text(&tree, &["test262"])["argv"]
             .to_string()
             .contains("--no-can-block")
     };

@@ -44,11 +44,6 @@ fn a_plain_run_has_what_a_loop_adds_and_no_warning() {
     says(&ran, 0, &["2 tests: 1 passed, 1 known failure"]);
     assert_eq!(ran.stderr(), "");
     assert!(!tree.path("tools/testrunner/__pycache__").exists());
-    says(
-        &tree.run(&["-v", "mjsunit"]),
-        0,
-        &["python3 -B -c", "reads the tables of tools/testrunner"],
-    );
 }
 
 #[test]
@@ -94,25 +89,14 @@ fn any_code_may_compute_the_tables() {
 }
 
 #[test]
-fn an_untrusted_tree_runs_no_python_and_is_doubted() {
+fn without_python_a_loop_is_not_guessed_and_results_are_doubted() {
     let tree = tree();
-    // A directory of an untrusted tree may not be in PATH.
-    let elsewhere = Fixture::empty();
-    let path = path_tree(&elsewhere, "touch ran");
-    let listing = ["--list-format=json", "mjsunit", "--untrusted-tree"];
+    let path = path_tree(&tree, "exit 1");
+    let listing = ["--list-format=json", "mjsunit"];
     let ran = run_with(&tree, "PATH", &path, &listing);
-    is_whole_and_doubted(
-        &ran,
-        &[
-            WITHOUT_PYTHON,
-            "--untrusted-tree",
-            "variants.py:7:3: ",
-            "in a loop",
-        ],
-    );
-    let run = run_with(&tree, "PATH", &path, &["--untrusted-tree", "mjsunit"]);
+    is_whole_and_doubted(&ran, &[WITHOUT_PYTHON, "variants.py:7:3: ", "in a loop"]);
+    let run = run_with(&tree, "PATH", &path, &["mjsunit"]);
     says(&run, 1, &[&format!("Doubtful: {WITHOUT_PYTHON}")]);
-    assert!(!tree.path("ran").exists());
 }
 
 #[test]
@@ -241,7 +225,7 @@ fn a_table_that_decides_which_tests_run_is_never_guessed() {
         "for more in ['webkit']:\n  TEST_MAP['default'].append(more)",
     );
     says(
-        &tree.run(&["--untrusted-tree"]),
+        &run_with(&tree, "PATH", "/nonexistent", &[]),
         5,
         &["cannot tell which tests to run", "base_runner.py:12:3"],
     );

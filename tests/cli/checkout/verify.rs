@@ -127,11 +127,6 @@ fn an_intended_difference_is_named_and_hides_no_other() {
 fn a_runner_that_cannot_be_asked_gives_exit_code_5() {
     let tree = tree();
     says(
-        &verify(&tree, &["--untrusted-tree", "mjsunit"]),
-        5,
-        &["--untrusted-tree forbids"],
-    );
-    says(
         &verify(&tree, &["--exclude=mjsunit/plain"]),
         2,
         &["verify does not take --exclude"],

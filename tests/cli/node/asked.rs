@@ -157,16 +157,6 @@ fn without_python_the_run_says_which_suites_are_in_doubt() {
     );
     let refusal = "the suite wpt is refused: test/wpt/testcfg.py: `import json` is not understood";
     says(&without_python(&[]), 5, &[refusal, "3 passed"]);
-
-    let ran = tree.run(&["--untrusted-tree", "--list", "sequential"]);
-    says(
-        &ran,
-        0,
-        &[
-            "--untrusted-tree does not allow it",
-            "own runner: sequential",
-        ],
-    );
 }
 
 #[test]

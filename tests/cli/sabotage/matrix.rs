@@ -245,6 +245,14 @@ fn with_retries() {
 }
 
 #[test]
+#[ignore = "needs confinement"]
+fn in_the_sandbox() {
+    for project in [Project::new(), Project::wpt()] {
+        check_with(&project, &[&KNOWN[..], &["--sandbox"]].concat());
+    }
+}
+
+#[test]
 fn warm() {
     let project = Project::new();
     check_with(

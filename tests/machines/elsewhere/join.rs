@@ -195,26 +195,14 @@ fn a_worker_with_an_id_waits_until_its_own_run_has_the_port() {
 }
 
 #[test]
-fn settings_that_would_lose_the_workers_or_show_the_secret_are_refused() {
+fn settings_that_would_lose_the_workers_are_refused() {
     let tree = Fixture::with(&[("a", "exit 0")]);
-    tree.file("secret", SECRET);
     let home = Fixture::new();
     let by_setting = "FLOTILLA_RUNNER__LAUNCH__JOIN__LISTEN=127.0.0.1:0";
-    for (args, message) in [
-        (
-            &[by_setting, "--until-fail"][..],
-            "workers end with the first run",
-        ),
-        (
-            &[LISTEN, "--sandbox", "--join-secret-file=secret"],
-            "move the secret",
-        ),
-    ] {
-        let mut runner = command(&tree.root(), &home.root(), args);
-        says(
-            &Ran(runner.current_dir(tree.root()).output().unwrap()),
-            2,
-            &[message],
-        );
-    }
+    let mut runner = command(&tree.root(), &home.root(), &[by_setting, "--until-fail"]);
+    says(
+        &Ran(runner.current_dir(tree.root()).output().unwrap()),
+        2,
+        &["workers end with the first run"],
+    );
 }

@@ -1,10 +1,5 @@
 //! The worker's program for each platform.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "these directories are private, and no tree names them"
-)]
-
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io::{self, Seek};

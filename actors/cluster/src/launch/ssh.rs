@@ -110,10 +110,6 @@ impl SshSession {
     }
 
     /// Sends the program if the host lacks it. Returns the stream of a worker that has greeted.
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "the program is `runner` itself, or one that the user has named"
-    )]
     pub(super) async fn start(
         mut self,
         host: &SshHost,

@@ -663,13 +663,13 @@ pub async fn confinement(
         network: settings.network,
         // The trial runs no test. The home stands in for the workspaces, which tests must be able to reach.
         read: read.iter().cloned().chain([home.clone().into()]).collect(),
-        write: Vec::new(),
         hide: std::env::home_dir()
             .into_iter()
             .chain([home])
             .map(Into::into)
             .collect(),
         user,
+        ..Confinement::full()
     };
     match detect(&settings.job_process, least).await {
         Ok(best) => Ok(BestConfinement {

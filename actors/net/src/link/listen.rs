@@ -1,10 +1,5 @@
 //! The listener, which accepts connections and starts a link for each.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "only this program names its sockets, in a private directory"
-)]
-
 use std::cell::Cell;
 use std::fs::{self, File, Permissions};
 use std::io;

@@ -332,13 +332,6 @@ impl Peer {
             .iter()
             .map(|address| with_port(*address, self.presence.status_port))
     }
-
-    /// Returns the addresses at which its WorkHandler may answer, the likeliest first.
-    pub fn work_addresses(&self) -> impl Iterator<Item = SocketAddr> {
-        self.addresses
-            .iter()
-            .map(|address| with_port(*address, self.presence.work_port))
-    }
 }
 
 /// Returns the same host (and scope, in IPv6) with another port.

@@ -1,4 +1,5 @@
-//! Confines a [job process](super::job_process), and with it every test that it starts. docs/design/security.md has the promise.
+//! Confines a [job process](super::job_process) with every test that it starts, or the [whole of `runner`](super::outer).
+//! docs/design/security.md has the promise.
 //!
 //! Each step applies to the calling thread and its descendants, and cannot be undone. So the steps run while the
 //! process has one thread, and the process ends with its job.
@@ -7,11 +8,6 @@
 //! that are `visible`. Landlock restricts tests to the same paths, also where namespaces are barred. Last, `syscalls`
 //! refuses what reaches past both.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "these files are the kernel's, in /proc, /sys and /dev"
-)]
-
 mod mounts;
 mod syscalls;
 mod visible;
@@ -19,6 +15,7 @@ mod visible;
 use std::error::Error;
 use std::ffi::OsString;
 use std::fmt::Display;
+use std::path::Path;
 use std::{fs, io};
 
 use flotilla_messages::Extent;
@@ -32,6 +29,7 @@ use rustix::thread::{
 };
 use serde::{Deserialize, Serialize};
 
+pub use self::mounts::{SPARE_CACHE_DIR, TEMP_DIR};
 use self::visible::Visible;
 pub use self::visible::is_installed;
 
@@ -44,15 +42,40 @@ pub struct Confinement {
     pub network: JobNetwork,
     /// Files and directories that may be read and run. Missing ones are skipped.
     pub read: Vec<OsString>,
-    /// Directories with full access.
+    /// Files and directories with full access.
     pub write: Vec<OsString>,
     /// Directories that are not part of the installed system, even if they are below `/opt` or the like.
     pub hide: Vec<OsString>,
+    /// Symlinks to create, each with its target, so that the paths above can be reached as the user spells them.
+    pub links: Vec<(OsString, OsString)>,
     /// The user and group id of the tests; only root can change them. `None`: those of this process.
     pub user: Option<u32>,
 }
 
+/// What is being confined.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Layer<'a> {
+    /// A job process. `tmpfs` is the size in bytes of `/tmp` and the like together; by default, half of the memory.
+    Job { tmpfs: Option<u64> },
+    /// `runner`, in the working directory `dir`. It must still be able to confine job processes, so it may create
+    /// namespaces and mounts. Its root directory is read-only, so that no file is silently written to nowhere.
+    Outer { dir: &'a Path },
+}
+
 impl Confinement {
+    /// Returns the strictest confinement, which shows only the installed system and has a loopback interface.
+    pub fn full() -> Self {
+        Self {
+            extent: Extent::Full,
+            network: JobNetwork::Loopback,
+            read: Vec::new(),
+            write: Vec::new(),
+            hide: Vec::new(),
+            links: Vec::new(),
+            user: None,
+        }
+    }
+
     /// Whether the tests have a network namespace of their own.
     pub fn has_own_network(&self) -> bool {
         self.extent == Extent::Full && self.network != JobNetwork::Host
@@ -71,12 +94,11 @@ impl Confinement {
         }
     }
 
-    /// Confines that child, which must have one thread. `tmpfs` is the size in bytes of `/tmp` and the like
-    /// together; by default, half of the memory. Returns whether the job has a user namespace of its own.
+    /// Confines that child, which must have one thread. Returns whether it has a user namespace of its own.
     ///
     /// # Errors
     /// The step that failed. The process is then half confined, and has to exit.
-    pub(crate) fn enter(&self, tmpfs: Option<u64>) -> Result<bool, ConfineError> {
+    pub(crate) fn enter(&self, layer: Layer<'_>) -> Result<bool, ConfineError> {
         let full = self.extent == Extent::Full;
         let is_root = geteuid().is_root();
         // Each step takes away something that the steps before it need, so their order is fixed. Links are resolved first,
@@ -86,7 +108,7 @@ impl Confinement {
             // The kernel lists the sockets of the current network namespace, so the list is read before that is left.
             let sockets = fs::read("/proc/net/unix").doing("list unix sockets")?;
             enter_namespaces(self.network)?;
-            mounts::change_root(&visible, &sockets, tmpfs)?;
+            mounts::change_root(&visible, &sockets, layer, self.user)?;
         }
         // Mounting needed the rights of root, which the change of user gives up.
         if let Some(id) = self.user {
@@ -100,8 +122,9 @@ impl Confinement {
         set_dumpable_behavior(DumpableBehavior::NotDumpable).doing("forbid tracing")?;
         // Landlock forbids further mounts, and seccomp forbids user namespaces, so these two come last.
         if self.extent != Extent::Off {
-            let scoped = visible.restrict(self.extent)?;
-            syscalls::filter(self, scoped)?;
+            let is_job = matches!(layer, Layer::Job { .. });
+            let scoped = is_job && visible.restrict(self.extent)?;
+            syscalls::filter(self, scoped, is_job)?;
         }
         Ok(own_users)
     }

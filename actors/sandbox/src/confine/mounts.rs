@@ -7,19 +7,25 @@ use std::ffi::{CString, OsStr, OsString};
 use std::fs::{self, File, Permissions};
 use std::io;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
-use std::os::unix::fs::{FileTypeExt, PermissionsExt, symlink};
+use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{Mode, StatVfsMountFlags, statvfs};
+use flotilla_os::linux::namespaces::mount_owned_by;
+use rustix::fs::{CWD, Mode, StatVfsMountFlags, statvfs};
 use rustix::io::Errno;
 use rustix::mount::{
-    MountFlags, MountPropagationFlags, UnmountFlags, mount, mount_bind, mount_bind_recursive,
-    mount_change, mount_remount, unmount,
+    MountFlags, MountPropagationFlags, MoveMountFlags, UnmountFlags, mount, mount_bind,
+    mount_bind_recursive, mount_change, mount_remount, move_mount, unmount,
 };
 use rustix::process::{chdir, pivot_root, umask};
 
 use super::visible::{Permission, TEMPORARY, Visible};
-use super::{ConfineError, Doing};
+use super::{ConfineError, Doing, Layer};
+
+/// The directory for temporary files in the outer layer of `--sandbox`. It starts empty, and is gone afterwards.
+pub const TEMP_DIR: &str = "/run/flotilla/tmp";
+/// A second such directory, which is the cache if the user has none that is safe to use.
+pub const SPARE_CACHE_DIR: &str = "/run/flotilla/cache";
 
 /// Where the new root is mounted at first; any directory that exists will do.
 const STAGE: &str = "/dev";
@@ -35,12 +41,18 @@ const DEVICE_LINKS: [(&str, &str); 5] = [
 ];
 
 /// Replaces the root of this mount namespace, which must be a new one. `sockets` is the machine's `/proc/net/unix`, and
-/// `size` that of the tmpfs in bytes.
+/// `user` is [`Confinement::user`](super::Confinement::user).
 pub(super) fn change_root(
     visible: &Visible,
     sockets: &[u8],
-    size: Option<u64>,
+    layer: Layer<'_>,
+    user: Option<u32>,
 ) -> Result<(), ConfineError> {
+    // A daemon gives the workspace to the user of its tests. A checkout stays with its owner, and is mapped instead.
+    let (size, new_owner) = match layer {
+        Layer::Job { tmpfs } => (tmpfs, None),
+        Layer::Outer { .. } => (None, user),
+    };
     // The tests may have another user, who must pass through the new directories.
     let mask = umask(Mode::from_raw_mode(0o022));
     empty_root(size).doing("mount a root directory")?;
@@ -50,7 +62,8 @@ pub(super) fn change_root(
     // A directory comes before what is below it. What has the permission of its parent is there already.
     for (path, permission) in &visible.paths {
         if path.parent().and_then(|parent| visible.permission(parent)) != Some(*permission) {
-            bind(path).doing(format_args!("mount {}", path.display()))?;
+            let is_writable = *permission == Permission::Write;
+            bind(path, if is_writable { new_owner } else { None })?;
         }
     }
     unmount(OLD, UnmountFlags::DETACH).doing("unmount the old root")?;
@@ -77,8 +90,20 @@ pub(super) fn change_root(
         // If this fails, the name is below a visible directory, and exists already.
         let _ = create_parent(alias).and_then(|()| symlink(real, alias));
     }
+    if let Layer::Outer { dir } = layer {
+        freeze_root(dir).doing("make the root directory read-only")?;
+    }
     umask(mask);
     Ok(())
+}
+
+/// Creates the working directory `dir` and the temporary directories, and makes the rest of the tmpfs read-only.
+fn freeze_root(dir: &Path) -> io::Result<()> {
+    fs::create_dir_all(dir)?;
+    for temporary in [TEMP_DIR, SPARE_CACHE_DIR] {
+        mount_new("tmpfs", temporary, MountFlags::NODEV, "mode=1777")?;
+    }
+    Ok(read_only(Path::new("/"))?)
 }
 
 fn empty_root(size: Option<u64>) -> io::Result<()> {
@@ -128,16 +153,34 @@ fn mount_new(kind: &str, at: &str, flags: MountFlags, options: &str) -> io::Resu
     )?)
 }
 
-/// Shows a path of the old root at the same place in the new one.
-fn bind(path: &Path) -> io::Result<()> {
+/// Shows a path of the old root at the same place in the new one, as belonging to `owner` if that is given.
+fn bind(path: &Path, owner: Option<u32>) -> Result<(), ConfineError> {
     let source = Path::new(OLD).join(path.strip_prefix("/").unwrap_or(path));
-    if source.is_dir() {
+    let shown = path.display();
+    create_mount_point(path, source.is_dir()).doing(format_args!("mount {shown}"))?;
+    match owner {
+        Some(id) if source.metadata().is_ok_and(|found| found.uid() != id) => {
+            bind_owned_by(&source, path, id)
+                .doing(format_args!("map the owner of {shown} to user {id}"))
+        }
+        _ => mount_bind_recursive(&source, path).doing(format_args!("mount {shown}")),
+    }
+}
+
+fn bind_owned_by(source: &Path, path: &Path, id: u32) -> io::Result<()> {
+    let mount = mount_owned_by(source, id)?;
+    let flags = MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH;
+    Ok(move_mount(mount, "", CWD, path, flags)?)
+}
+
+fn create_mount_point(path: &Path, is_dir: bool) -> io::Result<()> {
+    if is_dir {
         fs::create_dir_all(path)?;
     } else if !path.exists() {
         create_parent(path)?;
         File::create_new(path)?;
     }
-    Ok(mount_bind_recursive(&source, path)?)
+    Ok(())
 }
 
 fn create_parent(path: &Path) -> io::Result<()> {

@@ -66,11 +66,12 @@ const BY_PATH: &[c_long] = &[
     libc::SYS_inotify_add_watch,
     libc::SYS_fanotify_mark,
     // fchmodat2, setxattrat, removexattrat and file_setattr have the same numbers on all architectures.
-    452,
+    FCHMODAT2,
     463,
     466,
     469,
 ];
+const FCHMODAT2: c_long = 452;
 /// The older forms of these, which newer architectures do not have.
 #[cfg(target_arch = "x86_64")]
 const OLD_BY_PATH: &[c_long] = &[
@@ -89,10 +90,27 @@ const OPENS: &[(c_long, u8)] = &[
     #[cfg(target_arch = "x86_64")]
     (libc::SYS_open, 1),
 ];
-/// Refused ioctls: typing into a terminal, and FS_IOC_RESVSP, FS_IOC_RESVSP64 and FS_IOC_ZERO_RANGE, which do what
+/// The calls that can set the mode of a file, with the index of that argument.
+const SETS_MODE: &[(c_long, u8)] = &[
+    (libc::SYS_fchmod, 1),
+    (libc::SYS_fchmodat, 2),
+    (FCHMODAT2, 2),
+    (libc::SYS_openat, 3),
+    (libc::SYS_mknodat, 2),
+    #[cfg(target_arch = "x86_64")]
+    (libc::SYS_chmod, 1),
+    #[cfg(target_arch = "x86_64")]
+    (libc::SYS_creat, 1),
+    #[cfg(target_arch = "x86_64")]
+    (libc::SYS_open, 2),
+    #[cfg(target_arch = "x86_64")]
+    (libc::SYS_mknod, 1),
+];
+/// Refused ioctls: typing and pasting into a terminal, and FS_IOC_RESVSP, FS_IOC_RESVSP64 and FS_IOC_ZERO_RANGE, which do what
 /// `fallocate` does.
-const IOCTLS: [c_int; 4] = [
+const IOCTLS: [c_int; 5] = [
     libc::TIOCSTI as c_int,
+    libc::TIOCLINUX as c_int,
     0x4030_5828,
     0x4030_582a,
     0x4030_5839,
@@ -108,14 +126,19 @@ const X32: u32 = 0x4000_0000;
 /// Calls, each with the cases in which it is refused; without any, it always is.
 type RefusedCalls = BTreeMap<c_long, Vec<SeccompRule>>;
 
-/// Installs the filters on this thread. `scoped`: Landlock keeps tests from abstract sockets outside the job.
-pub(super) fn filter(confinement: &Confinement, scoped: bool) -> Result<(), ConfineError> {
+/// Installs the filters on this thread. `scoped`: Landlock keeps tests from abstract sockets outside the job. Only a
+/// process that is not a job may create user namespaces.
+pub(super) fn filter(
+    confinement: &Confinement,
+    scoped: bool,
+    is_job: bool,
+) -> Result<(), ConfineError> {
     let programs = || -> Result<_, BackendError> {
         Ok([
             [&without_x32()[..], &program(always(ABSENT), libc::ENOSYS)?].concat(),
             // `fallocate` could fill the disk between two checks. The C library writes zeros instead.
             program(always(&[libc::SYS_fallocate]), libc::EOPNOTSUPP)?,
-            program(refused(confinement, scoped)?, libc::EPERM)?,
+            program(refused(confinement, scoped, is_job)?, libc::EPERM)?,
         ])
     };
     let programs = programs().doing("build a seccomp filter")?;
@@ -126,7 +149,11 @@ pub(super) fn filter(confinement: &Confinement, scoped: bool) -> Result<(), Conf
 }
 
 /// Returns the calls that fail with EPERM.
-fn refused(confinement: &Confinement, scoped: bool) -> Result<RefusedCalls, BackendError> {
+fn refused(
+    confinement: &Confinement,
+    scoped: bool,
+    is_job: bool,
+) -> Result<RefusedCalls, BackendError> {
     let full = confinement.extent == Extent::Full;
     let mut calls = always(REFUSED);
     // Without a PID namespace, a test could otherwise slow down or limit the other processes of its user.
@@ -140,8 +167,20 @@ fn refused(confinement: &Confinement, scoped: bool) -> Result<RefusedCalls, Back
         calls.insert(call, vec![when([(0, Ne, process)])?, when([(1, Ne, 0)])?]);
     }
     // A user namespace of its own would give a test capabilities, and with them much more of the kernel.
-    for call in [libc::SYS_unshare, libc::SYS_clone] {
-        calls.insert(call, vec![when([has_bits(0, libc::CLONE_NEWUSER)])?]);
+    if is_job {
+        for call in [libc::SYS_unshare, libc::SYS_clone] {
+            calls.insert(call, vec![when([has_bits(0, libc::CLONE_NEWUSER)])?]);
+        }
+    } else {
+        // The checkout outlives the sandbox, and its files belong to the user. If that is root, the group matters too.
+        let mut bits = vec![libc::S_ISUID];
+        bits.extend(confinement.user.map(|_| libc::S_ISGID));
+        for (call, mode) in SETS_MODE {
+            let rules = bits
+                .iter()
+                .map(|bit| when([has_bits(*mode, bit.cast_signed())]));
+            calls.insert(*call, rules.collect::<Result<_, _>>()?);
+        }
     }
     calls.insert(
         libc::SYS_ioctl,

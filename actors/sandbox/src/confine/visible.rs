@@ -117,6 +117,9 @@ impl Visible {
                 .doing(format_args!("find {}", path.display()))?;
             visible.paths.insert(real, Permission::Write);
         }
+        for (link, target) in &confinement.links {
+            visible.aliases.insert(link.into(), target.into());
+        }
         Ok(visible)
     }
 

@@ -398,9 +398,32 @@ pub async fn detect(
     command: &[OsString],
     least: Confinement,
 ) -> Result<BestConfinement, JobProcessError> {
-    let (job, best) = ReadyJob::start_strictest(command, JobSetup::bare(least)).await?;
-    job.process.end().await;
-    Ok(best)
+    // Only trying can tell: a security module may allow a namespace and forbid the mounts in it.
+    let least_extent = least.extent;
+    let mut setup = JobSetup::bare(least);
+    let mut last_error = JobProcessError::Silent;
+    for extent in [Extent::Full, Extent::Partial, Extent::Off] {
+        if extent < least_extent {
+            break;
+        }
+        setup.confinement.extent = extent;
+        match ReadyJob::start(command, &setup).await {
+            Ok(job) => {
+                job.process.end().await;
+                return Ok(BestConfinement {
+                    confinement: setup.confinement,
+                    warning: extent
+                        .caveat()
+                        .map(|caveat| format!("{caveat} ({last_error})")),
+                });
+            }
+            Err(error) => {
+                log::debug!("the confinement {extent:?} does not work: {error}");
+                last_error = error;
+            }
+        }
+    }
+    Err(last_error)
 }
 
 /// A job process that has confined itself, with the events that follow `Ready`.
@@ -410,39 +433,8 @@ pub(super) struct ReadyJob {
 }
 
 impl ReadyJob {
-    /// Starts a job process with the strictest confinement that works, at least to the extent in `setup`. Only trying
-    /// can tell which that is: a security module may allow a namespace and forbid the mounts in it.
-    pub async fn start_strictest(
-        command: &[OsString],
-        mut setup: JobSetup,
-    ) -> Result<(Self, BestConfinement), JobProcessError> {
-        let least = setup.confinement.extent;
-        let mut last_error = JobProcessError::Silent;
-        for extent in [Extent::Full, Extent::Partial, Extent::Off] {
-            if extent < least {
-                break;
-            }
-            setup.confinement.extent = extent;
-            match Self::start(command, &setup).await {
-                Ok(job) => {
-                    let best = BestConfinement {
-                        confinement: setup.confinement,
-                        warning: extent
-                            .caveat()
-                            .map(|caveat| format!("{caveat} ({last_error})")),
-                    };
-                    return Ok((job, best));
-                }
-                Err(error) => {
-                    log::debug!("the confinement {extent:?} does not work: {error}");
-                    last_error = error;
-                }
-            }
-        }
-        Err(last_error)
-    }
-
-    async fn start(command: &[OsString], setup: &JobSetup) -> Result<Self, JobProcessError> {
+    /// Starts a job process, and waits until it is confined.
+    pub async fn start(command: &[OsString], setup: &JobSetup) -> Result<Self, JobProcessError> {
         let (sender, mut events) = unbounded_channel();
         let owner = JobOwner::new(move |event| {
             let _ = sender.send(event);

@@ -13,22 +13,21 @@ use super::handle::{JobProcessError, ReadyJob};
 use crate::confine::Confinement;
 
 /// Runs a command as the only test of a job process, in the root and with the environment of `launcher`. `job_process`
-/// starts that process, which is confined at least as `least` says. Must not be called in an actix `System`.
+/// starts that process, with this `confinement`. Must not be called in an actix `System`.
 ///
 /// # Errors
 /// Why the command could not be confined or started.
 pub fn list_confined(
     job_process: &[OsString],
-    least: Confinement,
+    confinement: Confinement,
     launcher: &Launcher,
     command: &ListCommand,
 ) -> Result<ListOutput, JobProcessError> {
     let case = test_case(command, launcher.root())
         .ok_or_else(|| JobProcessError::Failed("the command is empty".into()))?;
     let tmp = scratch::path(&RunId::random(), None);
-    scratch::make_beside(launcher.root(), &tmp)
-        .map_err(|error| JobProcessError::Scratch(tmp.clone(), error))?;
-    let mut setup = JobSetup::for_sandbox(least, launcher, &tmp);
+    scratch::make(&tmp).map_err(|error| JobProcessError::Scratch(tmp.clone(), error))?;
+    let mut setup = JobSetup::for_sandbox(confinement, launcher, &tmp);
     setup.exec.output_cap = command.max_output;
     let result = actix_rt::System::new().block_on(run_alone(job_process, setup, case));
     scratch::remove(&tmp);
@@ -68,7 +67,7 @@ async fn run_alone(
     setup: JobSetup,
     case: TestCase,
 ) -> Result<LeaseResult, JobProcessError> {
-    let (mut job, _) = ReadyJob::start_strictest(job_process, setup).await?;
+    let mut job = ReadyJob::start(job_process, &setup).await?;
     let lease = RemoteLease {
         lease: 0,
         case,

@@ -30,12 +30,8 @@ const PROBE_OUTPUT: usize = 500;
 pub(super) struct ProbeError(String);
 
 /// Runs the job's probes, until one fails.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "the job process is confined as a whole"
-)]
 pub(super) fn run(setup: &JobSetup) -> Result<(), ProbeError> {
-    let launcher = Launcher::new(ReadRoot::unconfined(&setup.root), setup.env.clone());
+    let launcher = Launcher::new(ReadRoot::new(&setup.root), setup.env.clone());
     let client = setup.client.clone().unwrap_or_default();
     let marker = setup.run.value(PROBE);
     let begun = Instant::now();
@@ -107,7 +103,7 @@ mod tests {
     use flotilla_messages::Extent;
 
     use super::*;
-    use crate::confine::{Confinement, JobNetwork};
+    use crate::confine::Confinement;
 
     /// Returns the result of a probe with this script as the engine. The script includes its `#!` line.
     fn probed(script: &str) -> Result<(), String> {
@@ -127,11 +123,7 @@ mod tests {
             client: Some(ClientPaths { rewrite }),
             ..JobSetup::bare(Confinement {
                 extent: Extent::Off,
-                network: JobNetwork::Loopback,
-                read: Vec::new(),
-                write: Vec::new(),
-                hide: Vec::new(),
-                user: None,
+                ..Confinement::full()
             })
         })
         .map_err(|error| error.to_string())

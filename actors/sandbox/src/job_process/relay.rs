@@ -32,10 +32,6 @@ const BATCH_TIME: Duration = Duration::from_millis(10);
 const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs the pool until the owner closes `orders`.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "the job process is confined as a whole"
-)]
 pub(super) fn serve(setup: JobSetup, orders: File) -> io::Result<()> {
     let state = Mutex::new(OutboxState {
         pipe: io::stdout().as_fd().try_clone_to_owned()?.into(),
@@ -59,9 +55,9 @@ pub(super) fn serve(setup: JobSetup, orders: File) -> io::Result<()> {
         }));
     }
     let root = match setup.client {
-        Some(_) => ReadRoot::confined(setup.root.as_ref(), [])?.with_limit(MAX_CLIENT_FILE_MIB),
+        Some(_) => ReadRoot::restricted(setup.root.as_ref(), [])?.with_limit(MAX_CLIENT_FILE_MIB),
         // The sandbox hides what a link may not lead to.
-        None => ReadRoot::unconfined(setup.root),
+        None => ReadRoot::new(setup.root),
     };
     let pool_setup = Setup {
         // If this fails, processes that leave their test's group live until the job ends.

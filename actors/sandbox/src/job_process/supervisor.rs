@@ -20,7 +20,7 @@ use rustix::process::{
 
 use super::probes::{self, ProbeError};
 use super::{JobSetup, UNFIT, read_frame, relay};
-use crate::confine::{ConfineError, Doing};
+use crate::confine::{ConfineError, Doing, Layer};
 use crate::limits::{Excess, JobLimits, LimitWatch};
 
 /// The last word of the job process's command line.
@@ -97,9 +97,8 @@ fn confine(setup: &JobSetup) -> Result<(), ConfineError> {
     if limits.is_some() {
         JobLimits::lower_priority();
     }
-    let own_users = setup
-        .confinement
-        .enter(limits.map(|limits| limits.memory))?;
+    let tmpfs = limits.map(|limits| limits.memory);
+    let own_users = setup.confinement.enter(Layer::Job { tmpfs })?;
     if setup.confinement.extent == Extent::Full {
         // The kernel then kills the whole namespace. A change of user would clear this.
         set_parent_process_death_signal(Some(Signal::KILL)).doing("follow the supervisor")?;

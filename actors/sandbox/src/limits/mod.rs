@@ -5,11 +5,6 @@
 //! The kernel enforces what it can for each process, and memory and processes by `cgroup` where the daemon has one to
 //! itself. The supervisor's `watch` measures the rest five times a second.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "these files are the kernel's, or the daemon's own"
-)]
-
 mod cgroup;
 mod watch;
 

@@ -17,11 +17,6 @@
 //! are read, even if only their length is wrong. This also finds damage by a failing disk or a careless user.
 //! Damaged files are removed, and their blobs are requested again.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "the store is private, and names its files by digests"
-)]
-
 mod files;
 mod ledger;
 #[cfg(test)]

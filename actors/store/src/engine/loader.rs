@@ -1,11 +1,6 @@
 //! Reads ELF files, and finds the libraries that they load as the dynamic loader does (ld.so(8)), but without its cache
 //! and without variants by processor.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "it reads the configuration of the system's loader"
-)]
-
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{self, BufReader, Read, Seek};

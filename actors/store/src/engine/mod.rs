@@ -178,10 +178,6 @@ fn highest(versions: BTreeSet<Version>) -> Vec<Version> {
 }
 
 /// Returns the program, and the libraries, snapshots and data files beside it. Only their names tell.
-#[allow(
-    clippy::disallowed_methods,
-    reason = "an engine may lie anywhere, and the names only tell whether it has changed"
-)]
 pub fn with_files_beside(program: &Path) -> Vec<PathBuf> {
     let entries = program
         .parent()

@@ -7,11 +7,6 @@
 //! There is one copy for each path. Its mtime is the time of its last use. Nothing depends on this cache: whatever goes
 //! wrong with it, the file travels whole.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "the cache is private, and names its files by digests"
-)]
-
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Read};

@@ -38,8 +38,8 @@ pub use self::watched::{ScannedFile, WatchedFile};
 #[derive(Clone, Debug)]
 #[cfg_attr(test, derive(Default))]
 pub struct Selection {
-    /// The root of the tests. Places in the tree are relative to it. If it is confined, nothing is sent that it does not
-    /// allow, whichever links a test makes meanwhile.
+    /// The root of the tests. Places in the tree are relative to it. If it is restricted, nothing is sent that it does
+    /// not allow.
     pub root: ReadRoot,
     /// Files and directories below the root, relative to it. An empty path selects everything. A file may be selected
     /// several times.
@@ -97,6 +97,10 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
         unsent.placed.push(place.clone());
         starts.push(Start { path, place, base });
     }
+    // The walk follows no link, so only the way to each start can lead outside.
+    for Start { path, .. } in starts.iter().filter(|start| !start.path.is_symlink()) {
+        selection.root.check(path).map_err(ScanError::io(path))?;
+    }
     let withheld = selection
         .withheld
         .iter()
@@ -107,7 +111,7 @@ pub fn scan(selection: &Selection, cache: &mut StatCache) -> Result<Tree, ScanEr
     let mut leaves = Vec::new();
     let mut found = Vec::new();
     let mut links = Vec::new();
-    for directory in walk(&selection.root, &starts, cache, withheld)? {
+    for directory in walk(&starts, cache, withheld)? {
         leaves.push((directory.place, directory.leaves));
         found.push(directory.files);
         links.extend(directory.links);

@@ -12,7 +12,7 @@ use bytes::{Bytes, BytesMut};
 use flotilla_messages::file_times::is_settled;
 use flotilla_messages::inputs::{EntryKind, FileMode, Name, Target};
 use flotilla_os::files::{Directory, FileStamp};
-use flotilla_os::{PathExt, ReadRoot, unix_nanos};
+use flotilla_os::{PathExt, unix_nanos};
 use rayon::Scope;
 
 use super::ScanError;
@@ -79,13 +79,11 @@ pub(super) struct FoundFile {
 /// # Errors
 /// The first [`ScanError`] in that order.
 pub(super) fn walk(
-    root: &ReadRoot,
     starts: &[Start],
     cache: &StatCache,
     withheld: Vec<FileStamp>,
 ) -> Result<Vec<FoundDirectory>, ScanError> {
     let walk = Walk {
-        root,
         cache,
         withheld,
         room: AtomicU64::new(MAX_KEPT_BYTES),
@@ -111,7 +109,6 @@ type Position = (PathBuf, PathBuf);
 
 /// What the threads of a walk share.
 struct Walk<'a> {
-    root: &'a ReadRoot,
     cache: &'a StatCache,
     withheld: Vec<FileStamp>,
     /// The bytes of content that may still be kept.
@@ -136,8 +133,14 @@ impl Walk<'_> {
                     place: parent.into(),
                     ..FoundDirectory::default()
                 };
-                self.add_alone(&mut found, name, path, meta.file_type(), base)
-                    .map(|()| found)
+                self.add(
+                    &mut found,
+                    name,
+                    Location::new(path),
+                    meta.file_type(),
+                    base,
+                )
+                .map(|()| found)
             }
             (Ok(_), None) => Err(ScanError::Outside(place.clone())),
             (Err(error), _) => Err(ScanError::io(path)(error)),
@@ -154,7 +157,7 @@ impl Walk<'_> {
             place: place.into(),
             ..FoundDirectory::default()
         };
-        let (directories, mut others): (Vec<_>, Vec<_>) = match list(self.root, path) {
+        let (directories, mut others): (Vec<_>, Vec<_>) = match list(path) {
             Ok(entries) => entries.into_iter().partition(|(_, kind)| kind.is_dir()),
             Err(error) => {
                 self.keep(
@@ -204,7 +207,7 @@ impl Walk<'_> {
         entries: &[(OsString, FileType)],
         base: &Base,
     ) -> Result<FoundDirectory, ScanError> {
-        let directory = Directory::open_in(self.root, path).map_err(ScanError::io(path))?;
+        let directory = Directory::open(path).map_err(ScanError::io(path))?;
         to.leaves.reserve(entries.len());
         to.files.reserve(entries.len());
         for (name, kind) in entries {
@@ -216,50 +219,6 @@ impl Walk<'_> {
             self.add(&mut to, name, location, *kind, base)?;
         }
         Ok(to)
-    }
-
-    /// Adds a start that is no directory.
-    fn add_alone(
-        &self,
-        to: &mut FoundDirectory,
-        name: &OsStr,
-        path: &Path,
-        kind: FileType,
-        base: &Base,
-    ) -> Result<(), ScanError> {
-        let parent = path
-            .parent()
-            .unwrap_or(path)
-            .real_path()
-            .map_err(ScanError::io(path))?;
-        let own_name = Path::new(path.file_name().unwrap_or_default());
-        if parent.starts_with(self.root) {
-            let directory = Directory::open_in(self.root, &parent).map_err(ScanError::io(path))?;
-            return self.add(
-                to,
-                name,
-                Location {
-                    directory: Some(&directory),
-                    name: own_name,
-                    path,
-                },
-                kind,
-                base,
-            );
-        }
-        // A file outside may be allowed without its directory. No confined test can change the path to it.
-        let real = parent.join(own_name);
-        self.root.check(&real).map_err(ScanError::io(path))?;
-        self.add(
-            to,
-            name,
-            Location {
-                path,
-                ..Location::new(&real)
-            },
-            kind,
-            base,
-        )
     }
 
     /// Adds an entry that is no directory. `name` is its name in the tree.
@@ -371,9 +330,9 @@ impl Walk<'_> {
 }
 
 /// Returns the entries of a directory, sorted by name, without [`LEFT_OUT`].
-fn list(root: &ReadRoot, path: &Path) -> io::Result<Vec<(OsString, FileType)>> {
+fn list(path: &Path) -> io::Result<Vec<(OsString, FileType)>> {
     let mut entries = Vec::new();
-    for entry in root.list(path)? {
+    for entry in fs::read_dir(path)? {
         let entry = entry?;
         let name = entry.file_name();
         if !LEFT_OUT.iter().any(|left_out| name == *left_out) {

@@ -1,10 +1,5 @@
 //! Whether a file still has the content that a run began with.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "a watch reads only the files that the scan or the user has named"
-)]
-
 use std::fs;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};

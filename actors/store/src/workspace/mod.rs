@@ -28,11 +28,6 @@
 //!
 //! Everything here blocks and must not be called on the thread of an arbiter.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "what a client names goes through `confined`"
-)]
-
 mod confined;
 mod laying;
 mod state;

@@ -262,7 +262,7 @@ impl Block {
                 ("To accept it:", &["--update"][..])
             }
             // The sandbox has no debugger.
-            Outcome::Crash | Outcome::Timeout if !context.root.is_confined() => {
+            Outcome::Crash | Outcome::Timeout if !context.is_sandboxed => {
                 ("Debug:", &["--debugger", "gdb --args"][..])
             }
             _ => ("Debug:", &["--no-capture"][..]),

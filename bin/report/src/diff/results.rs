@@ -1,10 +1,5 @@
 //! Reads files of results.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "the user names these files, which may be pipes or devices"
-)]
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fmt, io};

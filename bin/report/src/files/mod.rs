@@ -323,10 +323,6 @@ impl AddedReport {
     ///
     /// # Errors
     /// [`ReportError`] with the system's error.
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "the CI system names this file, which is outside the tree"
-    )]
     pub fn write(&self, bytes: &[u8]) -> Result<(), ReportError> {
         let opened = File::options().append(true).create(true).open(&self.path);
         opened
@@ -580,8 +576,7 @@ impl Target {
             Some(_) => Ok(once(Sink::Device(open_device(path)?))),
             None if path.is_dir() => Err(io::ErrorKind::IsADirectory.into()),
             None => {
-                let (dir, name) = destination.parent()?;
-                dir.draft_with(name, Access::Usual)?;
+                destination.check_writable()?;
                 check_not_locked(destination.path())?;
                 Ok(Self::Replaced(destination))
             }
@@ -591,14 +586,13 @@ impl Target {
 
 /// Returns the kind of a pipe or a device. These are opened by their paths, so none counts that a tree may have put there.
 fn special_kind(path: &Path, destination: &Destination) -> Option<FileType> {
-    if destination.is_exposed() || destination.path().is_symlink() {
+    if destination.check().is_err() {
         return None;
     }
     let kind = path.metadata().ok()?.file_type();
     (!kind.is_file() && !kind.is_dir()).then_some(kind)
 }
 
-#[expect(clippy::disallowed_methods, reason = "see `special_kind`")]
 fn open_device(path: &Path) -> io::Result<File> {
     File::options().write(true).open(path)
 }

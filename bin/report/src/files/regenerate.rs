@@ -77,8 +77,6 @@ impl Regenerate {
         files: &ReportFiles,
     ) -> Self {
         let delivery = files.delivery();
-        // A test can turn a directory of the tree into a link, so such a directory is no boundary of its own.
-        let test_root = test_root.filter(|dir| !context.root.controls(dir));
         Self {
             console,
             context,
@@ -436,13 +434,9 @@ fn check_expected(
     try_check(root, path).map_err(|source| ReportError::new(path, source))
 }
 
-#[expect(
-    clippy::disallowed_methods,
-    reason = "links are followed to find the file, and refused below if they leave the tree"
-)]
 fn try_check(root: &Path, path: &Path) -> io::Result<(Destination, Option<Permissions>)> {
     // Several tests may share one file through links. Where they lead is checked, and then no link is followed again.
-    let destination = ReadRoot::unconfined("").destination(path);
+    let destination = ReadRoot::default().destination(path);
     let target = destination.path();
     let Ok(inside) = target.strip_prefix(root.real_path()?) else {
         return Err(io::Error::other(format!(

@@ -63,10 +63,6 @@ impl RunReader {
     ///
     /// # Errors
     /// The file cannot be read, or does not begin as a log of a known version.
-    #[allow(
-        clippy::disallowed_methods,
-        reason = "the user names this file, which may be a pipe or a device"
-    )]
     pub fn open(path: &Path) -> Result<Self, RecordError> {
         match File::open(path) {
             Err(error) if error.kind() == ErrorKind::NotFound => {
@@ -187,7 +183,7 @@ impl RunReader {
     }
 
     /// Whether this user's runner wrote the record in this place. Nothing in any other may be acted on. Tests can
-    /// still have changed it, even with `--sandbox`, if it is in their tree.
+    /// still have changed it, unless they ran in the sandbox.
     pub fn is_own(&self) -> bool {
         self.is_own
     }

@@ -105,10 +105,6 @@ impl RecordStore {
     ///
     /// # Errors
     /// The directory cannot be read, or was planted in a build.
-    #[allow(
-        clippy::disallowed_methods,
-        reason = "the store of a confined tree is not in it"
-    )]
     pub fn numbers(&self) -> Result<Vec<u64>, RecordError> {
         let entries = match self.check().and_then(|()| self.dir.read_dir()) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -162,10 +158,6 @@ impl RecordStore {
     ///
     /// # Errors
     /// The file cannot be read, or is another user's.
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "the records are beside the history, which confined tests cannot reach"
-    )]
     pub fn file(&self, number: u64) -> Result<File, RecordError> {
         let path = self.path(number);
         check_not_planted(&path)
@@ -191,10 +183,6 @@ impl RecordStore {
     ///
     /// # Errors
     /// The directory cannot be written, or was planted in a build.
-    #[allow(
-        clippy::disallowed_methods,
-        reason = "a record is created anew, in a directory that is checked not to be planted"
-    )]
     pub fn create(&self, is_own: bool) -> Result<RecordFile, RecordError> {
         let mut number = self.numbers()?.last().copied().unwrap_or(0);
         let mut create = || {
@@ -219,10 +207,6 @@ impl RecordStore {
     }
 
     /// Removes a record, if that is possible. Who is reading it can go on.
-    #[allow(
-        clippy::disallowed_methods,
-        reason = "the store of a confined tree is not in it"
-    )]
     pub fn remove(&self, number: u64) {
         if let Err(error) = self
             .check()

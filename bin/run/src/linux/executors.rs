@@ -8,7 +8,6 @@ use flotilla_cluster::launch::{LaunchOptions, Lobby, SlurmOptions, SshOptions, W
 use flotilla_cluster::proxy::{Gateway, Reach, Target, unused_name};
 use flotilla_messages::JOIN_SECRET_VARIABLE;
 use flotilla_net::join::{JoinKeys, JoinSecret, SecretError};
-use flotilla_os::PathExt;
 
 use crate::request::{
     LaunchTable, Machines, NetworkUse, RemoteTable, RemoteUrl, Request, expanded,
@@ -26,9 +25,6 @@ pub enum ExecutorsError {
     /// Workers could not prove that they belong to the run.
     #[error("--listen: {0}")]
     Secret(#[from] SecretError),
-    /// Tests in the sandbox could read the secret.
-    #[error("--sandbox shows the whole tree to its tests: move the secret in {} out of it", .0.display())]
-    SecretInTree(PathBuf),
     /// The port for workers cannot be opened.
     #[error("cannot listen at {0} (--listen): {1}")]
     Listen(SocketAddr, #[source] std::io::Error),
@@ -148,12 +144,6 @@ impl Executors {
         }
         if let Some(address) = join.listen {
             let file = join.secret_file.as_deref().map(path);
-            let in_tree = |file: &&PathBuf| file.real_path().is_ok_and(|it| it.starts_with(root));
-            if request.subject.sandbox
-                && let Some(file) = file.iter().find(in_tree)
-            {
-                return Err(ExecutorsError::SecretInTree(file.clone()));
-            }
             let variable = request.environment.variable(JOIN_SECRET_VARIABLE);
             let secret = JoinSecret::find(file.as_deref(), variable)?;
             all.listen = Some((address.value, secret.keys(&join.id.unwrap_or_default())?));

@@ -3,19 +3,19 @@
 //! The rest of the crate uses only what this file exports:
 //!
 //! - [`Network`] finds the peers, workers and gateway of a run, and keeps the session with the local daemon.
-//! - [`sandbox()`] and [`SandboxedCommands`] confine tests, and commands that list them.
-//! - [`home_with_key`] tells what must be kept from tests.
+//! - [`sandbox()`] and [`sandboxed_commands`] confine tests and all other programs, starting from [`checkout_confinement`].
+//! - [`home_with_key`] and [`is_system_path`] tell private files from public ones.
 //! - [`survey`] asks the machines of a request whether they can be used, for `runner peers`.
 
 mod executors;
 mod foreign;
-mod grants;
 mod network;
+mod outside_files;
 mod sandbox;
 mod survey;
 
 pub use executors::ExecutorsError;
-pub use grants::home_with_key;
 pub use network::{Network, NetworkNeeds, NoExecutors};
-pub use sandbox::{SandboxError, SandboxedCommands, sandbox};
+pub use outside_files::{home_with_key, is_system_path};
+pub use sandbox::{checkout_confinement, sandbox, sandboxed_commands};
 pub use survey::{ExecutorRow, MachineSurvey, survey};

@@ -33,11 +33,10 @@ use tokio::task::JoinHandle;
 
 use super::executors::{Executors, ExecutorsError, credentials};
 use super::foreign::{ForeignBuild, foreign_builds};
-use super::grants::{GrantError, announce, grants};
+use super::outside_files::{OutsideFileError, home_with_key, outside_files};
 use crate::request::{CacheMode, Machines, NetworkUse, Request};
 use crate::slots::descriptors_for;
 use crate::tree::environment;
-use crate::tree::root::TreeRoot;
 
 /// How long the daemon may take to answer; tests then start without it.
 const DAEMON_TIMEOUT: Duration = Duration::from_millis(500);
@@ -153,7 +152,7 @@ enum PeersError {
     #[error("LD_LIBRARY_PATH is set, and the libraries that {} loads are unknown: it is a script", .0.display())]
     Script(PathBuf),
     #[error(transparent)]
-    Grant(#[from] GrantError),
+    Grant(#[from] OutsideFileError),
     #[error("cannot open the tree: {0}")]
     Tree(#[source] std::io::Error),
 }
@@ -164,8 +163,6 @@ pub struct NetworkNeeds<'a> {
     pub request: &'a Request,
     /// The builds under test, with their tests.
     pub tree: &'a Products,
-    /// The tree's root.
-    pub root: &'a TreeRoot,
     /// The number of tests that run at a time on this machine.
     pub slots: usize,
     /// The path of this program.
@@ -340,7 +337,7 @@ impl Network {
                     .environment
                     .cache_directory
                     .clone()
-                    .unwrap_or_else(|| needs.root.join(".flotilla"))
+                    .unwrap_or_else(|| needs.request.subject.root.join(".flotilla"))
                     .join("inputs");
                 let identity = Arc::new(Identity::anonymous());
                 (
@@ -705,8 +702,8 @@ fn platforms(needs: &NetworkNeeds<'_>) -> Result<Vec<(Platform, Selection)>, Pee
                 lacks.push(build);
             }
         }
-        let (engine, libraries) = engine(needs.root, &inputs, machine)?;
-        let selection = selection(needs.root, inputs, libraries, &needs.request.machines)?;
+        let (engine, libraries) = engine(needs.request, &inputs, machine)?;
+        let selection = selection(needs.request, inputs, libraries)?;
         platforms.push((Platform { engine, lacks }, selection));
     }
     Ok(platforms)
@@ -714,14 +711,14 @@ fn platforms(needs: &NetworkNeeds<'_>) -> Result<Vec<(Platform, Selection)>, Pee
 
 /// What the engines need from a peer of this architecture, and the libraries that are sent with them.
 fn engine(
-    root: &TreeRoot,
+    request: &Request,
     inputs: &Inputs,
     arch: &str,
 ) -> Result<(Engine, Vec<Placed>), PeersError> {
     if !inputs.native {
         return Ok((Engine::Builtin, Vec::new()));
     }
-    let environment = &root.library_path;
+    let environment = &environment::library_path(request);
     let survey = survey(&inputs.programs, environment)?;
     if let Some(script) = &survey.not_elf
         && !environment.is_empty()
@@ -769,11 +766,12 @@ fn engine(
 
 /// What peers are sent. Prints what of it is outside the tree.
 fn selection(
-    root: &TreeRoot,
+    request: &Request,
     mut inputs: Inputs,
     libraries: Vec<Placed>,
-    machines: &Machines,
 ) -> Result<Selection, PeersError> {
+    let root = &request.subject.root;
+    let machines = &request.machines;
     // What is outside has no place in the tree: naming it only allows the tree to use it.
     let is_inside = |path: &&PathBuf| path.is_relative() && !path.starts_with("..");
     inputs
@@ -783,8 +781,7 @@ fn selection(
         .iter()
         .map(|library| library.source.clone())
         .collect();
-    let granted = grants(root, &inputs, &sources)?;
-    announce(root, "tests get", &granted);
+    let allowed = outside_files(request, &inputs, &sources)?;
     let engine = |place: PathBuf| Placed {
         source: root.join(&place),
         place,
@@ -796,11 +793,11 @@ fn selection(
         .map(engine)
         .chain(inputs.outside.into_iter().map(outside));
     Ok(Selection {
-        root: ReadRoot::confined(root, granted).map_err(PeersError::Tree)?,
+        root: ReadRoot::restricted(root, allowed).map_err(PeersError::Tree)?,
         chosen: inputs.chosen,
         withheld: credentials(machines, root)
             .into_iter()
-            .chain(root.home.clone())
+            .chain(home_with_key(machines.home.clone(), root))
             .collect(),
         placed: engines.chain(libraries).collect(),
     })

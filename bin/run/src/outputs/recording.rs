@@ -1,10 +1,5 @@
 //! The event log of a run: its record, the file of `--events`, and the page that is made from the record.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "the user names these files, which may be pipes or devices"
-)]
-
 use std::cell::RefCell;
 use std::env::consts::{ARCH, OS};
 use std::fs::File;
@@ -289,7 +284,7 @@ pub fn run_info(request: &Request, tests: &[String]) -> RunInfo {
         root: text_of(&request.subject.root),
         cwd: environment.here.as_ref().map(text_of).unwrap_or_default(),
         env_names,
-        commit: checked_out(&request.subject.root, request.subject.is_confined()),
+        commit: checked_out(&request.subject.root),
         ..RunInfo::default()
     }
 }

@@ -255,7 +255,12 @@ impl<'a> Reporters<'a> {
             }
         }
         if self.outputs.updates_expected {
-            let test_root = subject.test_root.clone();
+            // In the sandbox, only the checkout may be updated. The test root may have become a link to the cache.
+            let test_root = if subject.sandbox {
+                None
+            } else {
+                subject.test_root.clone()
+            };
             self.add(
                 Stage::Update,
                 Regenerate::new(self.console(), context.clone(), test_root, &self.files),
@@ -400,9 +405,13 @@ fn log_beside(results: &Path, name: &str) -> Option<PathBuf> {
         );
         return None;
     }
-    // No log is written beside a special file such as /dev/stdout.
+    // No log is written beside a special file such as /dev/stdout, or beside the only writable file of a directory.
     let is_special = results.metadata().is_ok_and(|meta| !meta.is_file());
-    (!is_special).then_some(log)
+    let is_writable = ReadRoot::default()
+        .destination(&log)
+        .check_writable()
+        .is_ok();
+    (!is_special && is_writable).then_some(log)
 }
 
 /// Returns the features that are only proposed, in the checkout of test262.
@@ -414,7 +423,7 @@ pub fn proposed_features(root: &ReadRoot, subject: &Subject) -> Vec<String> {
 }
 
 /// Returns the files for the reports of a run, none of which may be one that the run reads.
-pub fn report_files(root: &ReadRoot, request: &Request) -> ReportFiles {
+pub fn report_files(request: &Request) -> ReportFiles {
     let subject = &request.subject;
     let mut inputs = [
         &subject.expectations[..],
@@ -431,14 +440,14 @@ pub fn report_files(root: &ReadRoot, request: &Request) -> ReportFiles {
             .flat_map(std::path::absolute)
             .filter(|list| list.is_file()),
     );
-    ReportFiles::for_tree(root).keeping(inputs)
+    ReportFiles::for_tree(&request.root()).keeping(inputs)
 }
 
 /// Removes the results of an earlier run: if this one is killed, they would pass for its own. A file that cannot be used
 /// stays, and the run says why when it opens its reports.
-pub fn discard_old(root: &ReadRoot, request: &Request) {
+pub fn discard_old(request: &Request) {
     let paths = &request.outputs.files;
-    let mut files = report_files(root, request);
+    let mut files = report_files(request);
     reserve_list(&request.outputs, &mut files);
     let page = paths
         .html

@@ -5,11 +5,10 @@
 //! tell what has changed, there is no change and no error, unless the user has named one.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-
-use flotilla_os::ReadRoot;
 
 use super::git::{Git, GitError};
 
@@ -62,7 +61,7 @@ impl Change {
     ) -> Result<Self, ChangeError> {
         let is_file = name.exists() && !name.is_dir();
         let diff = if is_file {
-            read_diff(git.root, name)?
+            read_diff(name)?
         } else {
             let revision = name.display().to_string();
             match git.first_diff(repository, &[&[&revision]], MAX_DIFF_BYTES) {
@@ -162,9 +161,9 @@ impl Change {
 }
 
 /// Reads a file with a diff; `None` if it is too long.
-fn read_diff(root: &ReadRoot, path: &Path) -> Result<Option<Vec<u8>>, ChangeError> {
+fn read_diff(path: &Path) -> Result<Option<Vec<u8>>, ChangeError> {
     let mut diff = Vec::new();
-    root.open_named(path)
+    File::open(path)
         .and_then(|file| file.take(MAX_DIFF_BYTES as u64 + 1).read_to_end(&mut diff))
         .map_err(|source| ChangeError::Read(path.into(), source))?;
     let is_header = |line: &[u8]| line.starts_with(b"+++ ") || line.starts_with(b"diff ");

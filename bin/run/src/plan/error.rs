@@ -1,6 +1,5 @@
 //! Why a request has no plan.
 
-use std::io;
 use std::path::PathBuf;
 
 use flotilla_history::DatabaseError;
@@ -18,9 +17,6 @@ use crate::tree::preparation::PreparationError;
 /// Why a request has no plan.
 #[derive(Debug, thiserror::Error)]
 pub enum PlanError {
-    /// The root is no directory that can be read.
-    #[error("cannot open the tree {}: {}", .0.display(), .1)]
-    Root(PathBuf, #[source] io::Error),
     /// The builds cannot be chosen.
     #[error(transparent)]
     Builds(#[from] BuildsError),
@@ -183,8 +179,7 @@ impl PlanError {
             Self::Unreadable(_) | Self::NoData(_) | Self::Engine(_) | Self::History(_) => {
                 ExitCode::Broken
             }
-            Self::Root(..)
-            | Self::ListNamesTests(_)
+            Self::ListNamesTests(_)
             | Self::SeveralScores
             | Self::Products(_)
             | Self::Filter(_)

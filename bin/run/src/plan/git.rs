@@ -1,23 +1,15 @@
 //! Asks git which files were changed.
-//!
-//! A repository's configuration can name commands, and a test may have written it. So git is told to run none, and never
-//! to start another git, which would read another configuration.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use flotilla_execution::listing::ListProcesses;
 use flotilla_messages::{ListCommand, ListRunner};
-use flotilla_os::process::Launcher;
 use flotilla_os::{PathExt, ReadRoot, is_repository};
 
-use crate::helper_commands::reaper_command;
-use crate::linux::SandboxedCommands;
+use super::commands::command_runner;
 use crate::request::{Environment, Request};
-use crate::tree::repository::repository_parts;
-use crate::tree::root::TreeRoot;
 
 /// Lists files that are not tracked, each ended by a NUL.
 const UNTRACKED: [&str; 4] = ["ls-files", "--others", "--exclude-standard", "-z"];
@@ -34,14 +26,8 @@ const HOOK_VARIABLES: [&str; 7] = [
     "GIT_ALTERNATE_OBJECT_DIRECTORIES",
 ];
 
-/// The options that keep git from running a repository's commands, apart from its filters.
-const NO_COMMANDS: [&str; 5] = [
-    "--no-optional-locks",
-    "-c",
-    "core.fsmonitor=false",
-    "-c",
-    "core.hooksPath=/dev/null",
-];
+/// The options that keep git from writing to the repository, and from starting a daemon.
+const READ_ONLY: [&str; 3] = ["--no-optional-locks", "-c", "core.fsmonitor=false"];
 /// The number of bytes that a list of files may have.
 const MAX_LIST: usize = 1 << 28;
 
@@ -57,9 +43,6 @@ pub enum GitError {
     /// The text names several revisions.
     #[error("'{0}' is a range: name one revision; the files as they are now are compared with it")]
     Range(String),
-    /// A filter of the repository cannot be switched off.
-    #[error("git: the name of a filter is not UTF-8")]
-    FilterName(#[from] std::str::Utf8Error),
     /// Git does not start.
     #[error("cannot run git: {0}")]
     Start(#[source] Box<dyn std::error::Error + Send + Sync>),
@@ -76,14 +59,14 @@ pub enum GitError {
 
 /// Runs git for a tree.
 pub struct Git<'a> {
-    pub(super) root: &'a TreeRoot,
+    pub(super) root: &'a ReadRoot,
     request: &'a Request,
     timeout: Duration,
 }
 
 impl<'a> Git<'a> {
-    /// With `--sandbox` or `--untrusted-tree`, git reads the tree's files in the sandbox.
-    pub fn new(root: &'a TreeRoot, request: &'a Request) -> Self {
+    /// Prepares to run git for the tree of a request.
+    pub fn new(root: &'a ReadRoot, request: &'a Request) -> Self {
         Self {
             root,
             request,
@@ -113,7 +96,6 @@ impl<'a> Git<'a> {
             return Err(GitError::Option);
         }
         let (mut session, top) = self.session(dir)?;
-        let env = session.without_filters(&top)?;
         let options = [
             "-c",
             "core.quotePath=false",
@@ -129,7 +111,7 @@ impl<'a> Git<'a> {
         session.max_output = max_bytes;
         for revisions in comparisons {
             let words = [&options, *revisions, &["--"]].concat();
-            let diff = session.run_with(&top, &words, env.clone())?;
+            let diff = session.run(&top, &words)?;
             if !diff.is_empty() {
                 return Ok(diff);
             }
@@ -149,38 +131,12 @@ impl<'a> Git<'a> {
     /// Prepares for commands in the repository of `dir`, and returns its top as well.
     fn session(&self, dir: &Path) -> Result<(GitSession, PathBuf), GitError> {
         let environment = &self.request.environment;
-        let program = environment
-            .program
-            .path()
-            .map_err(|error| GitError::Start(error.into()))?;
-        let launcher = Launcher::new(ReadRoot::clone(self.root), environment.variables.to_vec());
-        let mut session = GitSession {
-            runner: Box::new(ListProcesses::new(launcher, reaper_command(program))),
+        let session = GitSession {
+            runner: command_runner(self.request, environment.variables.to_vec()),
             environment: environment.clone(),
             timeout: self.timeout,
             max_output: MAX_LIST,
         };
-
-        if self.root.is_confined() {
-            let mut sandbox = SandboxedCommands::new(self.root, self.request);
-            // Below the root, tests may have left a `.git` that names any repository.
-            let resolved = self.root.directory_destination(dir);
-            let start = if resolved.is_exposed() {
-                self.root.as_ref()
-            } else {
-                resolved.path()
-            };
-            let mut parts = repository_parts(start);
-            let has_key = |path: &Path| {
-                self.root
-                    .home
-                    .as_ref()
-                    .is_some_and(|home| home.starts_with(path))
-            };
-            parts.retain(|path| !path.starts_with(self.root) && !has_key(path));
-            sandbox.let_git_read(parts);
-            session.runner = Box::new(sandbox);
-        }
         let top = session.path(dir, "--show-toplevel")?;
         Ok((session, top))
     }
@@ -237,11 +193,7 @@ impl GitSession {
             "-z",
             "--ignore-submodules=all",
         ];
-        let tracked = self.run_with(
-            top,
-            &[&diff[..], &[revision, "--"]].concat(),
-            self.without_filters(top)?,
-        )?;
+        let tracked = self.run(top, &[&diff[..], &[revision, "--"]].concat())?;
         let mut files: Vec<PathBuf> = paths(top, &tracked).collect();
         for path in paths(top, &self.run(top, &UNTRACKED)?) {
             if is_repository(&path) {
@@ -294,31 +246,6 @@ impl GitSession {
         Ok(changed)
     }
 
-    /// Returns the variables that switch off the filters of a repository's own configuration. git runs them to compare a
-    /// file whose times have changed; without them, such a file may count as changed.
-    fn without_filters(&self, top: &Path) -> Result<BTreeMap<String, String>, GitError> {
-        let listed = self.run(
-            top,
-            &["config", "--list", "--name-only", "--show-scope", "-z"],
-        )?;
-        let words: Vec<&[u8]> = listed.split(|byte| *byte == 0).collect();
-        let mut env = BTreeMap::new();
-        let mut count = 0;
-        for pair in words.chunks_exact(2) {
-            if !pair[1].starts_with(b"filter.") || matches!(pair[0], b"global" | b"system") {
-                continue;
-            }
-            let key = std::str::from_utf8(pair[1])?;
-            env.insert(format!("GIT_CONFIG_KEY_{count}"), key.to_owned());
-            env.insert(format!("GIT_CONFIG_VALUE_{count}"), String::new());
-            count += 1;
-        }
-        if count > 0 {
-            env.insert("GIT_CONFIG_COUNT".into(), count.to_string());
-        }
-        Ok(env)
-    }
-
     /// Returns the path that an option of `rev-parse` prints.
     fn path(&self, dir: &Path, option: &str) -> Result<PathBuf, GitError> {
         let line = self.run(dir, &["rev-parse", option])?;
@@ -328,26 +255,17 @@ impl GitSession {
         Ok(path.real_path().unwrap_or(path))
     }
 
+    /// Runs git in a directory, and returns what it prints.
     fn run(&self, dir: &Path, words: &[&str]) -> Result<Vec<u8>, GitError> {
-        self.run_with(dir, words, BTreeMap::new())
-    }
-
-    /// Runs git in a directory, with more variables, and returns what it prints.
-    fn run_with(
-        &self,
-        dir: &Path,
-        words: &[&str],
-        mut env: BTreeMap<String, String>,
-    ) -> Result<Vec<u8>, GitError> {
-        // A partial clone would fetch what it lacks, by a command that its configuration names.
-        env.insert("GIT_ALLOW_PROTOCOL".into(), String::new());
+        // A partial clone would otherwise wait for the network to fetch what it lacks.
+        let env = BTreeMap::from([("GIT_ALLOW_PROTOCOL".into(), String::new())]);
         let mut argv: Vec<OsString> = vec!["git".into(), "-C".into(), dir.into()];
         argv.extend(
             named_repository(dir, &self.environment)
                 .into_iter()
                 .flatten(),
         );
-        argv.extend(NO_COMMANDS.iter().chain(words).map(OsString::from));
+        argv.extend(READ_ONLY.iter().chain(words).map(OsString::from));
         let unset_env = HOOK_VARIABLES.map(String::from).to_vec();
         let command = ListCommand {
             argv,

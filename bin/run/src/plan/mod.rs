@@ -2,6 +2,7 @@
 
 mod baseline;
 mod change;
+mod commands;
 mod error;
 mod files;
 mod git;
@@ -18,8 +19,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use flotilla_messages::{Baseline, CaseId, Cases, Entry};
-use flotilla_os::PathExt;
-use flotilla_os::repository_of;
+use flotilla_os::{PathExt, ReadRoot, repository_of};
 use flotilla_report::name_part;
 use flotilla_suites::{OpenError, Options, Products, TEST262};
 
@@ -39,7 +39,6 @@ pub use self::setup::{Intent, TreeSetup};
 use crate::history::History;
 use crate::request::{LastRun, Order, Outputs, Recalled, Request, Selection};
 use crate::slots::wanted_slots;
-use crate::tree::root::TreeRoot;
 use crate::tree::{left_out, preparation};
 
 /// The number of seeds of which one is chosen for a random order: few enough that they are quickly typed.
@@ -48,7 +47,7 @@ const SHUFFLE_SEEDS: u32 = 1_000_000;
 /// The tests of a request, with the tree that has them.
 pub struct Plan {
     /// The root of the tree.
-    pub root: TreeRoot,
+    pub root: ReadRoot,
     /// The options with which the tree was opened.
     pub options: Options,
     /// The opened trees, one for each build.
@@ -145,7 +144,7 @@ impl Plan {
         let products = open(&setup, request, &selectors)?;
         // The history is read while the suites are listed.
         if intent == Intent::Run && !request.policy.no_history {
-            for_run.history = History::open(&products, &setup.root, request);
+            for_run.history = History::open(&products, request);
         }
         products
             .find_tests()
@@ -193,7 +192,7 @@ impl Plan {
         }
         let mut history = None;
         if !request.policy.no_history {
-            history = History::open(&self.products, &self.root, request);
+            history = History::open(&self.products, request);
         }
         let facts = OrderFacts {
             known: history.as_ref().map(History::known),
@@ -287,12 +286,12 @@ impl Plan {
             }
             return Ok(None);
         }
-        // The engine may be built in another repository than that of the tests. Confined, git sees only the tree.
+        // The engine may be built in another repository than that of the tests.
         let root = &self.root;
-        let engine = match self.products.descriptions().first() {
-            Some(first) if !root.is_confined() => root.join(&first.main_engine).real_path().ok(),
-            _ => None,
-        };
+        let descriptions = self.products.descriptions();
+        let engine = descriptions
+            .first()
+            .and_then(|first| root.join(&first.main_engine).real_path().ok());
         let repository = engine
             .as_deref()
             .and_then(repository_of)
@@ -301,10 +300,8 @@ impl Plan {
         let tests = left_out::test_root(subject);
         let change = match (&policy.changes, repository) {
             (Some(name), _) => Change::named(name, &git, repository.unwrap_or(root), &tests)?,
-            (None, Some(repository)) if !subject.untrusted_tree => {
-                Change::latest(git, repository, &tests)
-            }
-            (None, _) => Change::default(),
+            (None, Some(repository)) => Change::latest(git, repository, &tests),
+            (None, None) => Change::default(),
         };
         Ok(Some(change))
     }

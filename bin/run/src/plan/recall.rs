@@ -4,7 +4,6 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use flotilla_messages::history_key;
-use flotilla_report::record::RecordError;
 use flotilla_report::record::{RecordStore, RunRef};
 use flotilla_suites::{
     ChangedFiles, FilterFacts, Options, TestFilter, TestProperty, TreeFeatures, Wanted,
@@ -35,11 +34,7 @@ pub(super) fn recall_in(setup: &TreeSetup, request: &Request) -> Result<Arc<Reca
     }
     let mut recalled = Recalled::default();
     if let Some(path) = &selection.test_list {
-        recalled.list = Some(TestList::read(
-            &setup.root,
-            path,
-            selection.tests.is_empty(),
-        )?);
+        recalled.list = Some(TestList::read(path, selection.tests.is_empty())?);
     }
     for text in &selection.filters {
         recalled.filters.push(text.parse()?);
@@ -115,7 +110,7 @@ fn last_run(setup: &TreeSetup, request: &Request) -> Result<LastRun, PlanError> 
     }
     let configuration = history::configuration(&descriptions, request);
     let mut others = Vec::new();
-    if let Some(path) = history::place(&descriptions, &setup.root, request) {
+    if let Some(path) = history::place(&descriptions, request) {
         if let Some(last) = history::last_run(&path, &configuration)? {
             return Ok(last);
         }
@@ -128,10 +123,6 @@ fn last_run(setup: &TreeSetup, request: &Request) -> Result<LastRun, PlanError> 
 }
 
 fn recorded_run(run: &RunRef, setup: &TreeSetup, request: &Request) -> Result<LastRun, PlanError> {
-    if let RunRef::File(path) = run {
-        let checked = setup.root.check_named(path);
-        checked.map_err(|error| RecordError::Read(path.clone(), error))?;
-    }
     let history = setup.history_file(request)?.ok_or(PlanError::NoRecords)?;
     rerun::failed_in(RecordStore::beside(&history).open(run)?)
 }
@@ -141,7 +132,7 @@ fn flaky_names(setup: &TreeSetup, request: &Request) -> Result<Vec<String>, Plan
         return Err(PlanError::NoFlakyHistory);
     }
     let descriptions = setup.describe()?;
-    let Some(path) = history::place(&descriptions, &setup.root, request) else {
+    let Some(path) = history::place(&descriptions, request) else {
         return Ok(Vec::new());
     };
     Ok(history::flaky_names(

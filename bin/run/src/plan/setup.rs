@@ -2,27 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::Arc;
 
-use flotilla_execution::listing::ListProcesses;
-use flotilla_messages::Output;
-use flotilla_messages::listing::WarmFiles;
-use flotilla_messages::untrusted::{LONG, untrusted_text};
-use flotilla_messages::{ListCommand, ListOutput, ListRunner, StartError, shell_words};
 use flotilla_os::ReadRoot;
-use flotilla_os::process::Launcher;
 use flotilla_suites::{
     Description, FlakyTests, Listings, NodeOptions, Options, Products, Repeats, Shell, Tree,
     TreeFeatures, Warming,
 };
 
+use super::commands::command_runner;
 use super::error::PlanError;
-use crate::helper_commands::reaper_command;
 use crate::history;
-use crate::linux::{SandboxedCommands, home_with_key};
 use crate::request::{BUILTIN, Order, ReportPaths, Request, SANITIZER_OPTIONS, Warm};
 use crate::tree::builds::{self, Choice};
-use crate::tree::root::TreeRoot;
 use crate::tree::{environment, preparation};
 
 /// The percentage of warm results that run again in a process of their own, by default.
@@ -44,7 +35,7 @@ pub enum Intent {
 /// A tree that is ready to be opened. Its options name no tests yet.
 pub struct TreeSetup {
     /// The root.
-    pub root: TreeRoot,
+    pub root: ReadRoot,
     /// The options that all builds share.
     pub options: Options,
     /// The builds.
@@ -55,12 +46,9 @@ impl TreeSetup {
     /// Prepares to look at the builds and the names of tests. No command that lists tests can run.
     ///
     /// # Errors
-    /// The root cannot be opened, or the builds cannot be chosen.
+    /// The builds cannot be chosen.
     pub fn new(request: &Request) -> Result<Self, PlanError> {
-        let path = &request.subject.root;
-        let home = home_with_key(request.machines.home.clone(), path);
-        let root =
-            TreeRoot::new(request, home).map_err(|source| PlanError::Root(path.clone(), source))?;
+        let root = request.root();
         Ok(Self {
             options: options(request, &root),
             choices: builds::choose(&request.subject.builds, &root)?,
@@ -84,15 +72,10 @@ impl TreeSetup {
         if let Some(dir) = &invocation.sancov_dir {
             options.coverage_dir = Some(preparation::coverage_dir(dir)?);
         }
-        options.untrusted = subject.untrusted_tree && !subject.is_sandbox_of_user;
         options.lists = intent == Intent::List;
-        let commands = ListCommands {
-            processes: list_processes(request, &setup.root),
-            announced: request.outputs.is_verbose(),
-            refused: options.untrusted && matches!(intent, Intent::List | Intent::Inspect),
-        };
+        let env = environment::for_tests(request, environment::LISTING_RULES);
         options.listings = Listings {
-            runner: Some(Arc::new(commands)),
+            runner: Some(command_runner(request, env).into()),
             timeout: request
                 .policy
                 .list_timeout
@@ -119,7 +102,7 @@ impl TreeSetup {
     /// # Errors
     /// A build cannot be read.
     pub fn history_file(&self, request: &Request) -> Result<Option<PathBuf>, PlanError> {
-        Ok(history::place(&self.describe()?, &self.root, request))
+        Ok(history::place(&self.describe()?, request))
     }
 
     /// Opens the tree for each build. Their suites are listed in the background.
@@ -281,66 +264,5 @@ pub(super) fn random_seed() -> i32 {
     match (random >> 32) as i32 {
         0 => 1,
         seed => seed,
-    }
-}
-
-/// Returns what runs commands that list tests: the sandbox, or else the environment of tests with a reaper.
-fn list_processes(request: &Request, root: &TreeRoot) -> Box<dyn ListRunner> {
-    if request.subject.sandbox {
-        return Box::new(SandboxedCommands::new(root, request));
-    }
-    let launcher = Launcher::new(
-        ReadRoot::clone(root),
-        environment::for_tests(request, environment::LISTING_RULES),
-    );
-    // Without a reaper, a warning says what may happen.
-    let reaper = request.environment.program.path().map(reaper_command);
-    Box::new(ListProcesses::new(launcher, reaper.unwrap_or_default()))
-}
-
-/// Runs, announces or refuses commands that list tests.
-#[derive(Debug)]
-struct ListCommands {
-    /// What runs them.
-    processes: Box<dyn ListRunner>,
-    /// Whether each is printed before it runs.
-    announced: bool,
-    /// Whether none may run.
-    refused: bool,
-}
-
-impl ListCommands {
-    /// Says that a command is about to run, if that is wanted.
-    ///
-    /// # Errors
-    /// No command may run.
-    fn admit(&self, command: &ListCommand) -> Result<(), StartError> {
-        let shown = untrusted_text(shell_words::words(&command.argv), LONG);
-        if self.refused {
-            return Err(format!(
-                "--untrusted-tree refuses to run {shown}; --sandbox would confine it"
-            )
-            .into());
-        }
-        if self.announced {
-            notice!("runner: running a command to list tests: {shown}");
-        }
-        Ok(())
-    }
-}
-
-impl ListRunner for ListCommands {
-    fn run(&self, command: &ListCommand) -> Result<ListOutput, StartError> {
-        self.admit(command)?;
-        self.processes.run(command)
-    }
-
-    fn run_warm(
-        &self,
-        command: &ListCommand,
-        files: WarmFiles<'_>,
-    ) -> Result<Vec<Output>, StartError> {
-        self.admit(command)?;
-        self.processes.run_warm(command, files)
     }
 }

@@ -20,7 +20,7 @@ const MAX_TESTS_LEN: usize = 4000;
 const SETTINGS_PREFIX: &str = "FLOTILLA_RUNNER__";
 
 /// The options that decide where the records of a tree are.
-const RECORD_PLACE: [&str; 8] = [
+const RECORD_PLACE: [&str; 7] = [
     "test-root",
     "outdir",
     "arch",
@@ -28,7 +28,6 @@ const RECORD_PLACE: [&str; 8] = [
     "arch-and-mode",
     "gn",
     "buildbot",
-    "sandbox",
 ];
 
 /// The settings that stand for values of another one.
@@ -90,7 +89,11 @@ impl Request {
     fn page_command(&self) -> String {
         let here = self.environment.here.as_deref();
         let mut words = vec![self.typed_program()];
-        words.extend(["runs", "report", "--open"].map(OsString::from));
+        words.extend(["runs", "report"].map(OsString::from));
+        // The sandbox has no browser.
+        if !self.subject.sandbox {
+            words.push("--open".into());
+        }
         // A directory that is a tree only by these options is not found without them.
         let mut suites = self.given(|request| &request.subject, Subject::options);
         suites.keep(&["test262", "wpt", "gtest"]);
@@ -100,6 +103,7 @@ impl Request {
         let mut place = self.given(|request| &request.subject, Subject::options);
         place.keep(&RECORD_PLACE);
         words.extend(place.words(here));
+        words.extend(self.boundary_words(&["inputs"], here));
         self.command(&words)
     }
 
@@ -114,7 +118,9 @@ impl Request {
     pub fn test_command(&self, last_words: &[&str]) -> String {
         let mut words = vec![self.typed_program()];
         words.extend(self.root_words(self.subject.is_root_named));
-        words.extend(self.deciding_words(self.environment.here.as_deref()));
+        let here = self.environment.here.as_deref();
+        words.extend(self.deciding_words(here));
+        words.extend(self.boundary_words(&["inputs", "env"], here));
         words.extend(last_words.iter().map(OsString::from));
         self.command(&words)
     }
@@ -124,6 +130,7 @@ impl Request {
         let mut words = vec![program.into()];
         words.extend(option_words("root", Some(self.subject.root.clone().into())));
         words.extend(self.deciding_words(None));
+        words.extend(self.boundary_words(&["inputs", "env"], None));
         words
     }
 
@@ -180,6 +187,16 @@ impl Request {
             self.given(|request| &request.invocation, Invocation::options),
         ];
         lists.iter().flat_map(|list| list.words(here)).collect()
+    }
+
+    /// Returns these options of other machines if they also decide what the sandbox contains.
+    fn boundary_words(&self, options: &[&str], here: Option<&Path>) -> Vec<OsString> {
+        if !self.subject.sandbox {
+            return Vec::new();
+        }
+        let mut machines = self.given(|request| &request.machines, Machines::options);
+        machines.keep(options);
+        machines.words(here)
     }
 
     /// Returns those options of a group that the settings do not give anyway.

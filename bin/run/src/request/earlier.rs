@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_messages::history_key;
-use flotilla_os::ReadRoot;
 use flotilla_suites::{FilterFacts, TestFilter};
 
 /// What the history, git and a list of tests have said about a selection at one moment.
@@ -152,14 +151,11 @@ impl TestList {
     ///
     /// # Errors
     /// The file cannot be read. Or it is empty and `is_alone`, without other TESTS: V8's runner then runs all tests.
-    pub fn read(root: &ReadRoot, path: &Path, is_alone: bool) -> Result<Self, TestListError> {
-        let text = root
-            .open_named(path)
-            .and_then(io::read_to_string)
-            .map_err(|source| TestListError::Read {
-                path: path.into(),
-                source,
-            })?;
+    pub fn read(path: &Path, is_alone: bool) -> Result<Self, TestListError> {
+        let text = std::fs::read_to_string(path).map_err(|source| TestListError::Read {
+            path: path.into(),
+            source,
+        })?;
         let lines = text
             .lines()
             .map(|line| line.split('#').next().unwrap_or_default().trim().to_owned());

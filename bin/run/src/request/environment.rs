@@ -8,6 +8,8 @@ use std::time::SystemTime;
 
 use flotilla_messages::System;
 
+use super::sandbox_view::SandboxView;
+
 /// The variables whose values are added to those that the tree sets for sanitizers.
 pub const SANITIZER_OPTIONS: [&str; 4] = [
     "ASAN_OPTIONS",
@@ -31,6 +33,8 @@ pub struct Environment {
     pub config_directory: Option<PathBuf>,
     /// The file of this program.
     pub program: OwnProgram,
+    /// The boundary around this process, if it runs inside `--sandbox`.
+    pub sandbox: Option<Arc<SandboxView>>,
 }
 
 impl Environment {

@@ -22,13 +22,15 @@ mod machines;
 mod option_list;
 mod outputs;
 mod policy;
+mod sandbox_view;
 mod selection;
 mod subject;
 
 use std::ffi::OsString;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use flotilla_os::ReadRoot;
 use flotilla_report::record::{Secrets, text_of};
 
 pub use self::commands::looks_like_run;
@@ -40,6 +42,7 @@ pub use self::machines::{Machines, NetworkUse};
 pub use self::option_list::option_words;
 pub use self::outputs::{ConsoleOutput, Outputs, ReportPaths};
 pub use self::policy::{BaselinePolicy, CutOff, MAX_FAILURES, Order, Policy};
+pub use self::sandbox_view::SandboxView;
 pub use self::selection::Selection;
 pub use self::subject::{BUILTIN, Builds, Subject};
 
@@ -66,6 +69,47 @@ pub struct Request {
 }
 
 impl Request {
+    /// Returns the root of the tree, through which its files are read and written.
+    pub fn root(&self) -> ReadRoot {
+        let root = ReadRoot::new(&self.subject.root);
+        // In the sandbox, a symlink could otherwise redirect a report to the cache or to another report.
+        if self.subject.sandbox {
+            root.without_writes_through_links()
+        } else {
+            root
+        }
+    }
+
+    /// Returns the absolute paths of the engine, the suites, the lists and the inputs that the settings name.
+    pub fn named_paths(&self) -> Vec<PathBuf> {
+        let subject = &self.subject;
+        let mut paths = [
+            &subject.expectations[..],
+            &subject.skip_list,
+            &subject.gtest,
+            &self.machines.inputs,
+        ]
+        .concat();
+        let dirs = [
+            &subject.test_root,
+            &subject.shell_dir,
+            &subject.test262,
+            &subject.wpt,
+        ];
+        paths.extend(dirs.into_iter().flatten().cloned());
+        let engine = subject.shell.iter().filter(|shell| *shell != BUILTIN);
+        paths.extend(engine.map(PathBuf::from));
+        if let Some(outdir) = &subject.builds.outdir {
+            match outdir.to_str() {
+                Some(list) if !subject.root.join(outdir).exists() => {
+                    paths.extend(list.split(',').map(PathBuf::from));
+                }
+                _ => paths.push(outdir.clone()),
+            }
+        }
+        paths.iter().map(|path| subject.root.join(path)).collect()
+    }
+
     /// Returns the directory for what runs remember to be quicker, unless `--no-history` forbids that.
     pub fn cache_directory(&self) -> Option<&Path> {
         if self.policy.no_history {

@@ -1,4 +1,4 @@
-//! What is tested: the tree, how far it is trusted, its builds, the engine, and the files of expectations.
+//! What is tested: the tree, its builds, the engine, and the files of expectations.
 
 use std::path::{Path, PathBuf};
 
@@ -16,17 +16,10 @@ pub struct Subject {
     pub is_root_named: bool,
     /// Whether the files of settings were ignored.
     pub no_config: bool,
-    /// Whether the tree's file was ignored.
-    pub no_tree_config: bool,
     /// The profile of these files that applies.
     pub profile: Option<String>,
-    /// Whether the tree may choose no programs, and none of its links is followed out of it.
-    pub untrusted_tree: bool,
-    /// Whether tests, and the commands that list them, are confined.
+    /// Whether this process runs inside `--sandbox`.
     pub sandbox: bool,
-    /// Whether the user has asked for the sandbox, and not only the tree. Only then may the code of an untrusted tree
-    /// run in it.
-    pub is_sandbox_of_user: bool,
     /// The builds.
     pub builds: Builds,
     /// The directory of the suites.
@@ -75,17 +68,12 @@ pub struct Builds {
 }
 
 impl Subject {
-    /// Whether the tree's files are read without following links out of it.
-    pub fn is_confined(&self) -> bool {
-        self.untrusted_tree || self.sandbox
-    }
-
-    /// Returns the options that decide which settings are read, apart from the root. Settings cannot give these.
+    /// Returns the options that decide which settings are read and where, apart from the root. The tree's settings cannot
+    /// give these.
     pub(super) fn options_of_sources(&self) -> OptionList {
         let mut list = OptionList::default();
         list.switch("no-config", self.no_config);
-        list.switch("no-tree-config", self.no_tree_config);
-        list.switch("untrusted-tree", self.untrusted_tree);
+        list.switch("sandbox", self.sandbox);
         list.single("profile", self.profile.as_ref());
         list
     }
@@ -96,11 +84,8 @@ impl Subject {
             root: _,
             is_root_named: _,
             no_config: _,
-            no_tree_config: _,
             profile: _,
-            untrusted_tree: _,
             sandbox: _,
-            is_sandbox_of_user,
             builds,
             test_root,
             test262,
@@ -126,7 +111,6 @@ impl Subject {
         list.single("shell-dir", shell_dir.as_ref());
         list.appending("expectations", expectations);
         list.appending("skip-list", skip_list);
-        list.switch("sandbox", *is_sandbox_of_user);
         list
     }
 }

@@ -6,11 +6,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use flotilla_actors::{RunOptions, StopSource, drive};
-use flotilla_execution::sandbox::Sandbox;
 use flotilla_messages::{
     Cases, ExecSettings, OutputViewer, Reporter, RunEnd, RunHeader, StopReason,
 };
-use flotilla_os::ReadRoot;
 use flotilla_os::process::preparation::check_isolation;
 use flotilla_os::terminal::TypedKeys;
 use flotilla_report::{Console, Context, PassOn, random_order};
@@ -49,7 +47,6 @@ pub(super) struct Execution<'a> {
 struct Executors {
     /// The number of tests that run at a time on this machine.
     slots: usize,
-    sandbox: Option<Box<dyn Sandbox>>,
     network: Network,
 }
 
@@ -155,14 +152,13 @@ impl Execution<'_> {
         header(products, parts)
     }
 
-    /// Finds the other machines, and the sandbox of this one.
+    /// Finds the other machines.
     async fn executors(&self, program: &Path) -> Result<Executors, RunError> {
         let Self { request, plan, .. } = self;
         let slots = local_slots(&request.machines)?;
         let needs = NetworkNeeds {
             request,
             tree: &plan.products,
-            root: &plan.root,
             slots,
             program,
         };
@@ -175,17 +171,9 @@ impl Execution<'_> {
                 "runner: warning: --remote-cache finds nothing without --random-seed: each run has a new seed"
             );
         }
-        let mut sandbox = None;
-        if request.subject.sandbox {
-            sandbox = Some(linux::sandbox(&plan.root, &plan.products, program).await?);
-        }
         network.listen()?;
         network.join(&needs).await?;
-        Ok(Executors {
-            slots,
-            sandbox,
-            network,
-        })
+        Ok(Executors { slots, network })
     }
 
     /// Returns all that get the events of the run. The history comes after the reporters, so that people do not wait for it.
@@ -276,20 +264,16 @@ impl Execution<'_> {
             .as_ref()
             .is_some_and(|console| console.no_capture)
         {
-            viewer = Some(Arc::new(PassOn::new(!plan.root.is_confined())));
+            viewer = Some(Arc::new(PassOn::new(!request.subject.sandbox)));
         }
         RunOptions {
-            root: ReadRoot::clone(&plan.root),
+            root: plan.root.clone(),
             jobs: executors.slots,
             lacks: network.lacks(),
             builtin: shell_command(program),
             reaper: Some(reaper_command(program)),
-            env: if request.subject.sandbox {
-                environment::for_sandbox(request, products.environment_rules())
-            } else {
-                environment::for_tests(request, products.environment_rules())
-            },
-            sandbox: executors.sandbox.take(),
+            env: environment::for_tests(request, products.environment_rules()),
+            sandbox: linux::sandbox(&request.environment),
             permits: network.permits(exec.max_heavy.into()),
             exec,
             isolates_serial: executors.slots > 0 && isolates_serial(request, program),

@@ -33,7 +33,7 @@ pub fn run_observed(
     observer: &mut dyn FnMut(&Plan),
 ) -> RunRecord {
     let begun = Instant::now();
-    discard_old(&unstarted::readable_root(request), request);
+    discard_old(request);
     let result = context.plan(request, Intent::Run).and_then(|plan| {
         observer(&plan);
         let execution = Execution {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use flotilla_messages::{Conclusion, ExitCode, RunEnd, StopReason, TestReport};
 use flotilla_report::ReportError;
 
-use crate::linux::{ExecutorsError, NoExecutors, SandboxError};
+use crate::linux::{ExecutorsError, NoExecutors};
 use crate::outputs::Finished;
 use crate::plan::PlanError;
 use crate::request::{ProgramError, Recalled};
@@ -75,9 +75,6 @@ pub enum RunError {
     /// Only other machines can run some tests, and there are none.
     #[error(transparent)]
     NoExecutors(#[from] NoExecutors),
-    /// The tests cannot be confined.
-    #[error("cannot use --sandbox: {0}")]
-    Sandbox(#[from] SandboxError),
     /// The actors have broken the run off.
     #[error(transparent)]
     Actors(#[from] flotilla_actors::RunError),
@@ -94,7 +91,6 @@ impl RunError {
             | Self::Signals(_)
             | Self::Thread(_)
             | Self::Slots(_)
-            | Self::Sandbox(_)
             | Self::Actors(_) => ExitCode::Broken,
         }
     }

@@ -6,7 +6,6 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use flotilla_messages::{Cases, Event, EventKind, Reporter, TestReport, Warmth};
-use flotilla_os::ReadRoot;
 use flotilla_report::record::{Encoder, RunInfo};
 use flotilla_report::{Context, FailedFiles, ProgressStyle, ReportError, Rerun, Scorer};
 use flotilla_suites::{Conventions, Products, Scoring, Shard, Tree, Warming, has_suite};
@@ -91,7 +90,8 @@ pub(super) fn report_context(
     }
     let kept = request.outputs.files.keep_compiled.as_ref();
     Context {
-        root: ReadRoot::clone(&plan.root),
+        root: plan.root.clone(),
+        is_sandboxed: subject.sandbox,
         builtin: vec![program.into(), shell.into()],
         shows,
         reported,
@@ -142,8 +142,7 @@ impl<'a> Reporting<'a> {
             ..
         } = *self;
         let products = &plan.products;
-        let mut reporters =
-            Reporters::new(outputs, context, cases, report_files(&plan.root, request));
+        let mut reporters = Reporters::new(outputs, context, cases, report_files(request));
         let known = plan.for_run.history.as_ref().map(History::known);
         reporters.add_progress(products.repeats(), known.unwrap_or_default());
         reporters.add_test_files(&request.subject);

@@ -6,7 +6,6 @@
 use std::sync::Arc;
 
 use flotilla_messages::{ExitCode, RunEnd, StopReason};
-use flotilla_os::ReadRoot;
 use flotilla_report::record::{Encoder, RecordStore};
 use flotilla_report::{Console, Context, ProgressStyle, Scorer, Tap};
 
@@ -15,7 +14,6 @@ use super::record::RunRecord;
 use crate::outputs::{NoCases, Recording, Reporters, Stage, report_files, reserve_list, run_info};
 use crate::plan::TreeSetup;
 use crate::request::Request;
-use crate::tree::root::TreeRoot;
 
 /// Writes the reports of a run with this end. The files of `--conformance` are among them if it `has_scores`.
 pub(super) fn finish(
@@ -25,10 +23,9 @@ pub(super) fn finish(
     has_scores: bool,
 ) -> RunRecord {
     let outputs = &request.outputs;
-    let root = readable_root(request);
-    let mut files = report_files(&root, request);
+    let mut files = report_files(request);
     reserve_list(outputs, &mut files);
-    let report_context = Context::new(root);
+    let report_context = Context::new(request.root());
     let mut reporters = Reporters::new(outputs, &report_context, Arc::new(NoCases), files);
     reporters.add_reports();
     if has_scores {
@@ -84,14 +81,6 @@ pub(super) fn finish(
         }
     }
     RunRecord::new(actix_rt::System::new().block_on(reporters.finish(end)))
-}
-
-/// Returns the root, with the rules for its links. A tree can keep it from being opened, which must not lift these rules.
-pub(super) fn readable_root(request: &Request) -> ReadRoot {
-    match TreeRoot::new(request, None) {
-        Ok(root) => ReadRoot::clone(&root),
-        Err(_) => ReadRoot::closed(&request.subject.root),
-    }
 }
 
 /// Returns where the run is recorded, if its build can be found.

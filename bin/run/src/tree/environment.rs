@@ -68,24 +68,18 @@ pub fn for_tests(request: &Request, rules: EnvironmentRules) -> Vec<(OsString, O
     env
 }
 
-/// The variables that tests on peers get: those that affect their output or that of sanitizers, and those of `--env`.
-pub fn for_peers(request: &Request, rules: EnvironmentRules) -> Vec<(String, String)> {
-    passed_on(request, &request.machines.env, rules)
+/// Whether a variable affects the output of tests or of sanitizers. These reach peers and the sandbox without `--env`.
+pub fn affects_output(name: &str) -> bool {
+    name.starts_with("LC_")
+        || name.ends_with("SAN_OPTIONS")
+        || name.ends_with("_SYMBOLIZER_PATH")
+        || ["LANG", "TZ"].contains(&name)
 }
 
-/// The variables that tests get away from this process's environment, with those that have these `names`.
-fn passed_on(
-    request: &Request,
-    names: &[String],
-    rules: EnvironmentRules,
-) -> Vec<(String, String)> {
-    let is_sent = |name: &str| {
-        name.starts_with("LC_")
-            || name.ends_with("SAN_OPTIONS")
-            || name.ends_with("_SYMBOLIZER_PATH")
-            || ["LANG", "TZ"].contains(&name)
-            || names.iter().any(|asked| asked == name)
-    };
+/// The variables that tests on peers get: those that [affect their output](affects_output), and those of `--env`.
+pub fn for_peers(request: &Request, rules: EnvironmentRules) -> Vec<(String, String)> {
+    let is_sent =
+        |name: &str| affects_output(name) || request.machines.env.iter().any(|asked| asked == name);
     let text = |(name, value): (OsString, OsString)| {
         Some((name.into_string().ok()?, value.into_string().ok()?))
     };
@@ -96,20 +90,6 @@ fn passed_on(
         env.push(("LANG".into(), String::new()));
     }
     env
-}
-
-/// The environment in the sandbox: what tests on peers get, and where programs and libraries are on this machine.
-pub fn for_sandbox(request: &Request, rules: EnvironmentRules) -> Vec<(OsString, OsString)> {
-    let names = [
-        &request.machines.env[..],
-        &["PATH".into(), "LD_LIBRARY_PATH".into()],
-    ]
-    .concat();
-    let set = passed_on(request, &names, rules)
-        .into_iter()
-        .filter(|(name, value)| name != "LANG" || !value.is_empty());
-    set.map(|(name, value)| (name.into(), value.into()))
-        .collect()
 }
 
 /// The directories of LD_LIBRARY_PATH. Relative ones start at the root, where tests run.

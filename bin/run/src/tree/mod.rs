@@ -7,4 +7,3 @@ pub mod left_out;
 pub mod mentions;
 pub mod preparation;
 pub mod repository;
-pub mod root;

@@ -1,10 +1,5 @@
 //! Runs the user's command that builds the engine.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "bisect builds the tree, so it refuses one that is not trusted"
-)]
-
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};

@@ -163,10 +163,6 @@ impl Repository {
 
     /// Returns the repository whose top is at this path, relative to this one's top. `None` if there is none, as in the
     /// directory of a submodule that is not initialized.
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "a bisection builds the tree, and so trusts it"
-    )]
     pub fn nested(&self, path: &Path) -> Option<Self> {
         let top = self.top.join(path);
         let mut git_dir = top.join(".git");

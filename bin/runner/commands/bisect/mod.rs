@@ -44,31 +44,29 @@ use crate::runner::args::help::{heading, shown_under};
 use crate::runner::args::{self, from_matches};
 use crate::runner::resolve::{Mode, resolve, tell};
 
-options! {
-    /// The options of `runner bisect` besides those of a run.
-    #[derive(Debug, Args)]
-    #[command(next_help_heading = heading::BISECTION)]
-    pub struct BisectArgs {
-        /// Shell command that builds the engine, in this directory. A commit on which it fails is skipped.
-        [program] #[arg(long, value_name = "COMMAND", required_unless_present = "reset")]
-        build: Option<String>,
+/// The options of `runner bisect` besides those of a run.
+#[derive(Debug, Args)]
+#[command(next_help_heading = heading::BISECTION)]
+pub struct BisectArgs {
+    /// Shell command that builds the engine, in this directory. A commit on which it fails is skipped.
+    #[arg(long, value_name = "COMMAND", required_unless_present = "reset")]
+    build: Option<String>,
 
-        /// A revision at which the tests pass [default: the commit of the last recorded run in which they did].
-        [harmless] #[arg(long, value_name = "REV")]
-        good: Option<String>,
+    /// A revision at which the tests pass [default: the commit of the last recorded run in which they did].
+    #[arg(long, value_name = "REV")]
+    good: Option<String>,
 
-        /// Take a commit for bad however the tests fail. By default it is skipped if they fail in another way than now.
-        [harmless] #[arg(long)]
-        any_failure: bool,
+    /// Take a commit for bad however the tests fail. By default it is skipped if they fail in another way than now.
+    #[arg(long)]
+    any_failure: bool,
 
-        /// Time limit for each build. A commit that takes longer is skipped.
-        [harmless] #[arg(long, value_name = "SECONDS", default_value_t = 4 * 3600)]
-        build_timeout: u32,
+    /// Time limit for each build. A commit that takes longer is skipped.
+    #[arg(long, value_name = "SECONDS", default_value_t = 4 * 3600)]
+    build_timeout: u32,
 
-        /// Only restore the checkout and its submodules, after a bisection was killed.
-        [harmless] #[arg(long, conflicts_with_all = ["build", "good", "tests"])]
-        reset: bool,
-    }
+    /// Only restore the checkout and its submodules, after a bisection was killed.
+    #[arg(long, conflicts_with_all = ["build", "good", "tests"])]
+    reset: bool,
 }
 
 impl From<BisectError> for CommandError {
@@ -147,11 +145,6 @@ fn check_options(request: &Request) -> Result<(), BisectError> {
         policy, outputs, ..
     } = request;
     let configured = request.configured.clone().unwrap_or_default();
-    if request.subject.is_confined() {
-        return Err(BisectError::Option(
-            "--sandbox or --untrusted-tree: it runs the tree's build as you",
-        ));
-    }
     if outputs.files != configured.outputs.files || outputs.updates_expected {
         return Err(BisectError::Option(
             "options that write reports or other files",

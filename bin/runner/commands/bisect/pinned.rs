@@ -318,10 +318,6 @@ fn contains(paths: &BTreeSet<PathBuf>, path: &Path) -> bool {
 }
 
 /// Whether a path is another file with the name and the content of `original`.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "a bisection builds the tree, and so trusts it"
-)]
 fn is_copy(path: &Path, original: &Path) -> bool {
     if path.file_name() != original.file_name()
         || path.real_path().ok() == original.real_path().ok()

@@ -38,15 +38,8 @@ impl Process<'_> {
     ///
     /// # Errors
     /// The command does not start.
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "a bisection builds the tree, and so trusts it"
-    )]
     pub fn output(&self, switch: &StopSwitch) -> Result<Output, BisectError> {
-        let launcher = Launcher::new(
-            ReadRoot::unconfined(self.dir),
-            std::env::vars_os().collect(),
-        );
+        let launcher = Launcher::new(ReadRoot::new(self.dir), std::env::vars_os().collect());
         let marker = self.run.value(LeaseId(0));
         let env = BTreeMap::new();
         let launch = Launch::plain(self.argv, &env, self.unset_env, &marker);

@@ -109,7 +109,7 @@ impl<'a> Tester<'a> {
         let temp_dir = request.invocation.temp_dir.clone();
         let temp_dir = temp_dir.unwrap_or_else(std::env::temp_dir);
         self.masks = Some(Masks::new(&subject.root, &engines, &temp_dir));
-        let history_file = history::place(&plan.products.descriptions(), &plan.root, request);
+        let history_file = history::place(&plan.products.descriptions(), request);
         self.store = history_file.as_deref().map(RecordStore::beside);
 
         let mut settings = vec![PathBuf::from(SETTINGS_FILE)];

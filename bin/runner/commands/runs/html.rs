@@ -11,35 +11,31 @@ use flotilla_run::outputs::open_in_browser;
 use super::records::{Records, output, write_file};
 use crate::runner::commands::error::CommandError;
 
-options! {
-    #[derive(Debug, Args)]
-    pub struct ReportArgs {
-        /// The run: its number, last, last~N, an exported run, or an event log.
-        [path] #[arg(default_value_t)]
-        run: RunRef,
-        /// The file to write. It is self-contained and works offline [default: run-N.html].
-        [path] #[arg(long, value_name = "FILE")]
-        html: Option<PathBuf>,
-        /// Open the report in a browser.
-        [program] #[arg(long)]
-        open: bool,
+#[derive(Debug, Args)]
+pub struct ReportArgs {
+    /// The run: its number, last, last~N, an exported run, or an event log.
+    #[arg(default_value_t)]
+    run: RunRef,
+    /// The file to write. It is self-contained and works offline [default: run-N.html].
+    #[arg(long, value_name = "FILE")]
+    html: Option<PathBuf>,
+    /// Open the report in a browser.
+    #[arg(long)]
+    open: bool,
 
-        /// Show the differences from this run [default: the latest earlier one with the same command line, else with
-        /// the same configuration].
-        [path] #[arg(long, value_name = "RUN")]
-        against: Option<RunRef>,
-    }
+    /// Show the differences from this run [default: the latest earlier one with the same command line, else with
+    /// the same configuration].
+    #[arg(long, value_name = "RUN")]
+    against: Option<RunRef>,
 }
 
-options! {
-    #[derive(Debug, Args)]
-    pub struct TraceArgs {
-        /// The run: its number, last, last~N, an exported run, or an event log.
-        [path] #[arg(default_value_t)]
-        run: RunRef,
-        /// The file to write, for ui.perfetto.dev or chrome://tracing [default: run-N.trace.json].
-        [path] file: Option<PathBuf>,
-    }
+#[derive(Debug, Args)]
+pub struct TraceArgs {
+    /// The run: its number, last, last~N, an exported run, or an event log.
+    #[arg(default_value_t)]
+    run: RunRef,
+    /// The file to write, for ui.perfetto.dev or chrome://tracing [default: run-N.trace.json].
+    file: Option<PathBuf>,
 }
 
 /// Writes the HTML report of a run.

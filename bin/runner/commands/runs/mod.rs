@@ -12,7 +12,7 @@ use clap::{ArgMatches, Args, Command, CommandFactory, Parser, Subcommand};
 use flotilla_messages::untrusted::{NAME, SHORT};
 use flotilla_messages::{ExitCode, Summary, shell_words, untrusted_text};
 use flotilla_report::diff::{Difference, Results};
-use flotilla_report::printable::on_one_line;
+use flotilla_report::printable::{on_one_line, printable_json};
 use flotilla_report::record::{
     self, RecordError, RecordStore, RunBrief, RunInfo, RunRef, RunState, os_string,
 };
@@ -27,6 +27,7 @@ use self::replay::{ReplayArgs, replay};
 use super::error::CommandError;
 use super::output::print;
 use crate::runner::args::from_matches;
+use crate::runner::args::tree::SandboxArgs;
 
 /// The exit code if a comparison or a merged run lacks tests: that of a run which was cut short.
 const INCOMPLETE: ExitCode = ExitCode::Interrupted;
@@ -52,6 +53,8 @@ struct RunsCli {
     command: Option<RunsCommand>,
     #[command(flatten)]
     place: RecordPlace,
+    #[command(flatten)]
+    sandbox: SandboxArgs,
 }
 
 #[derive(Debug, Subcommand)]
@@ -74,65 +77,41 @@ enum RunsCommand {
     Merge(MergeArgs),
 }
 
-/// The options of all commands.
-#[cfg(test)]
-pub(crate) const DECLARED: &[&[crate::options::Item]] = {
-    use crate::options::Declares;
-    &[
-        RecordPlace::OPTIONS,
-        ListArgs::OPTIONS,
-        ReplayArgs::OPTIONS,
-        ReportArgs::OPTIONS,
-        TraceArgs::OPTIONS,
-        DiffArgs::OPTIONS,
-        ExportArgs::OPTIONS,
-        ImportArgs::OPTIONS,
-        MergeArgs::OPTIONS,
-    ]
-};
-
-options! {
-    #[derive(Debug, Args)]
-    struct DiffArgs {
-        /// The earlier run.
-        [path] #[arg(default_value = "last~1")]
-        old: RunRef,
-        /// The later run.
-        [path] #[arg(default_value_t)]
-        new: RunRef,
-        /// Print a JSON object instead of text.
-        [harmless] #[arg(long)]
-        json: bool,
-    }
+#[derive(Debug, Args)]
+struct DiffArgs {
+    /// The earlier run.
+    #[arg(default_value = "last~1")]
+    old: RunRef,
+    /// The later run.
+    #[arg(default_value_t)]
+    new: RunRef,
+    /// Print a JSON object instead of text.
+    #[arg(long)]
+    json: bool,
 }
 
-options! {
-    #[derive(Debug, Args)]
-    struct ExportArgs {
-        /// The run: its number, last or last~N.
-        [harmless] #[arg(default_value_t)]
-        run: RunRef,
-        /// The file to write [default: run-N.zip].
-        [path] #[arg(value_name = "FILE.zip")]
-        file: Option<PathBuf>,
-    }
+#[derive(Debug, Args)]
+struct ExportArgs {
+    /// The run: its number, last or last~N.
+    #[arg(default_value_t)]
+    run: RunRef,
+    /// The file to write [default: run-N.zip].
+    #[arg(value_name = "FILE.zip")]
+    file: Option<PathBuf>,
 }
 
-options! {
-    #[derive(Debug, Args)]
-    struct ImportArgs {
-        /// An exported run, or an event log.
-        [path] file: PathBuf,
-    }
+#[derive(Debug, Args)]
+struct ImportArgs {
+    /// An exported run, or an event log.
+    #[arg(value_name = "FILE")]
+    log: PathBuf,
 }
 
-options! {
-    #[derive(Debug, Args)]
-    struct MergeArgs {
-        /// Runs of the same commit. Those with the same --label are the shards of one configuration.
-        [path] #[arg(value_name = "RUN", required = true)]
-        runs: Vec<RunRef>,
-    }
+#[derive(Debug, Args)]
+struct MergeArgs {
+    /// Runs of the same commit. Those with the same --label are the shards of one configuration.
+    #[arg(value_name = "RUN", required = true)]
+    runs: Vec<RunRef>,
 }
 
 /// Returns the command line of `runner runs`.
@@ -142,7 +121,7 @@ pub fn command() -> Command {
 
 /// Runs the command. Returns the exit code.
 pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode, CommandError> {
-    let RunsCli { command, place } = from_matches(matches);
+    let RunsCli { command, place, .. } = from_matches(matches);
     let place = Records::new(place, environment);
     match command.unwrap_or(RunsCommand::List(ListArgs { json: false })) {
         RunsCommand::List(args) => list(&place, &args),
@@ -184,7 +163,7 @@ pub fn compare_last(json: bool, environment: &Environment) -> Result<ExitCode, C
 pub fn print_difference(old: &Results, new: &Results, json: bool) -> ExitCode {
     let difference = Difference::between(old, new);
     let text = if json {
-        difference.json()
+        printable_json(&difference.json())
     } else {
         Console::monochrome().fitted(4, &difference.text())
     };
@@ -219,7 +198,7 @@ fn export(place: &Records, args: &ExportArgs) -> Result<ExitCode, CommandError> 
 }
 
 fn import(place: &Records, args: ImportArgs) -> Result<ExitCode, CommandError> {
-    let mut reader = place.open(&RunRef::File(args.file))?;
+    let mut reader = place.open(&RunRef::File(args.log))?;
     let number = record::import(&place.store()?, &mut reader)?;
     let cut = if reader.state() == RunState::Cut {
         " It was killed, or its log is truncated."
@@ -257,13 +236,11 @@ fn merge(place: &Records, args: &MergeArgs) -> Result<ExitCode, CommandError> {
     Ok(INCOMPLETE)
 }
 
-options! {
-    #[derive(Debug, Args)]
-    pub struct ListArgs {
-        /// Print a JSON array instead of text.
-        [harmless] #[arg(long)]
-        json: bool,
-    }
+#[derive(Debug, Args)]
+pub struct ListArgs {
+    /// Print a JSON array instead of text.
+    #[arg(long)]
+    json: bool,
 }
 
 /// Prints the recorded runs, the latest one last. One that cannot be read is only a warning.
@@ -280,7 +257,7 @@ pub fn list(place: &Records, args: &ListArgs) -> Result<ExitCode, CommandError> 
     }
     if args.json {
         let all: Value = runs.iter().map(ListedRun::json).collect();
-        print(&format!("{all:#}\n"))?;
+        print(&printable_json(&format!("{all:#}\n")))?;
     } else if runs.is_empty() {
         Console::monochrome().line("No recorded runs.");
     } else {

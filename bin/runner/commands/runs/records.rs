@@ -1,7 +1,6 @@
 //! Finds the recorded runs of a tree, and writes files about them.
 
 use std::cell::OnceCell;
-use std::io;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::ExitCode;
@@ -12,7 +11,6 @@ use flotilla_run::PlanError;
 use flotilla_run::outputs::{check_output_name, interrupted};
 use flotilla_run::plan::TreeSetup;
 use flotilla_run::request::Environment;
-use flotilla_run::tree::root::TreeRoot;
 
 use crate::runner::args::Args;
 use crate::runner::args::help::heading;
@@ -21,41 +19,33 @@ use crate::runner::args::tree::{BuildArgs, TreeArgs};
 use crate::runner::commands::error::CommandError;
 use crate::runner::resolve::{Mode, Refusal, ResolveError, resolve, tell};
 
-options! {
-    // The options of a run that decide where its record is.
-    #[derive(Debug, Default, clap::Args)]
-    #[command(next_help_heading = heading::TREE)]
-    pub struct RecordPlace {
-        /// Root of the tree [default: this directory or the nearest one above that looks like a test tree].
-        [program] #[arg(long, value_name = "DIR")]
-        root: Option<PathBuf>,
-        /// Do not read runner.toml.
-        [harmless] #[arg(long)]
-        no_config: bool,
-        /// Do not read the tree's runner.toml, but only your own.
-        [harmless] #[arg(long)]
-        no_tree_config: bool,
-        /// Follow no links that leave the tree, and refuse the settings in its runner.toml that choose programs.
-        [harmless] #[arg(long, alias = "sandbox")]
-        untrusted_tree: bool,
-        /// Apply [profile.NAME] in runner.toml.
-        [program] #[arg(long, value_name = "NAME", conflicts_with = "no_config")]
-        profile: Option<String>,
-        /// Directory that contains the suites.
-        [program] #[arg(long, value_name = "DIR")]
-        test_root: Option<PathBuf>,
-        /// Build directory. Each build has its own records.
-        [program] #[arg(long, value_name = "DIR")]
-        outdir: Option<PathBuf>,
-        /// Architecture of the build.
-        [program] #[arg(long, value_name = "ARCH")]
-        arch: Option<String>,
-        /// Mode of the build.
-        [program] #[arg(short, long, value_name = "MODE")]
-        mode: Option<String>,
-        [group] #[command(flatten)]
-        builds: BuildArgs,
-    }
+// The options of a run that decide where its record is.
+#[derive(Debug, Default, clap::Args)]
+#[command(next_help_heading = heading::TREE)]
+pub struct RecordPlace {
+    /// Root of the tree [default: this directory or the nearest one above that looks like a test tree].
+    #[arg(long, value_name = "DIR")]
+    root: Option<PathBuf>,
+    /// Do not read runner.toml.
+    #[arg(long)]
+    no_config: bool,
+    /// Apply [profile.NAME] in runner.toml.
+    #[arg(long, value_name = "NAME", conflicts_with = "no_config")]
+    profile: Option<String>,
+    /// Directory that contains the suites.
+    #[arg(long, value_name = "DIR")]
+    test_root: Option<PathBuf>,
+    /// Build directory. Each build has its own records.
+    #[arg(long, value_name = "DIR")]
+    outdir: Option<PathBuf>,
+    /// Architecture of the build.
+    #[arg(long, value_name = "ARCH")]
+    arch: Option<String>,
+    /// Mode of the build.
+    #[arg(short, long, value_name = "MODE")]
+    mode: Option<String>,
+    #[command(flatten)]
+    builds: BuildArgs,
 }
 
 /// The recorded runs of a tree. The tree is looked for only when a recorded run is needed.
@@ -73,8 +63,6 @@ impl<'a> Records<'a> {
         let RecordPlace {
             root,
             no_config,
-            no_tree_config,
-            untrusted_tree,
             profile,
             test_root,
             outdir,
@@ -87,8 +75,6 @@ impl<'a> Records<'a> {
                 root,
                 no_config,
                 profile,
-                no_tree_config,
-                untrusted_tree,
             },
             settings: Settings {
                 test_root,
@@ -119,7 +105,7 @@ impl<'a> Records<'a> {
         {
             Ok(request) => (TreeSetup::new(&request)?.history_file(&request)?, true),
             Err(Refusal {
-                error: ResolveError::NoRoot,
+                error: ResolveError::NoRoot { .. },
                 ..
             }) => (
                 self.environment
@@ -135,16 +121,11 @@ impl<'a> Records<'a> {
     }
 
     /// Returns the root of the tree, or else the current directory. Its links do not redirect the files that the user names.
-    ///
-    /// # Errors
-    /// The root cannot be opened.
-    pub fn root(&self) -> io::Result<TreeRoot> {
-        // A tree can make its settings invalid. The request of a refusal still has its root, and does not trust it.
-        let request = match resolve(&self.args, &Mode::Inquiry, self.environment, &|_| ()) {
-            Ok(request) => request,
-            Err(refusal) => *refusal.request,
-        };
-        TreeRoot::new(&request, None)
+    pub fn root(&self) -> ReadRoot {
+        match resolve(&self.args, &Mode::Inquiry, self.environment, &|_| ()) {
+            Ok(request) => request.root(),
+            Err(refusal) => refusal.request.root(),
+        }
     }
 
     /// Whether the store was looked for, and there is no tree, so that only imported runs are found.
@@ -177,11 +158,7 @@ impl<'a> Records<'a> {
     /// There is no such run, or it cannot be read.
     pub fn open(&self, run: &RunRef) -> Result<RunReader, CommandError> {
         let reader = match run {
-            RunRef::File(path) => {
-                let checked = self.root()?.check_named(path);
-                checked.map_err(|error| RecordError::Read(path.clone(), error))?;
-                RunReader::open(path)?
-            }
+            RunRef::File(path) => RunReader::open(path)?,
             recorded => match self.store()?.open(recorded) {
                 Err(RecordError::NoRuns(_)) if self.lacks_tree() => {
                     return Err(CommandError::NoTree);
@@ -203,10 +180,6 @@ impl<'a> Records<'a> {
 ///
 /// # Errors
 /// The latter is a link. Whether or not this directory is a tree, the user has not named its target.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "the root only tells whether the file is a link, and nothing is read"
-)]
 pub fn output(
     named: Option<&Path>,
     run: &RunReader,
@@ -219,7 +192,7 @@ pub fn output(
         "run{}.{extension}",
         format::clause("-", run.number(), "")
     ));
-    let here = ReadRoot::unconfined(Path::new(".").real_path()?);
+    let here = ReadRoot::new(Path::new(".").real_path()?);
     let checked = here.destination(&path).check();
     checked.map_err(|source| ReportError::new(&path, source))?;
     Ok(path)
@@ -232,7 +205,7 @@ pub fn write_file(
     write: impl FnOnce(&ReportFile) -> Result<(), ReportError>,
 ) -> Result<ExitCode, CommandError> {
     check_output_name(path)?;
-    let mut files = ReportFiles::for_tree(&*records.root()?);
+    let mut files = ReportFiles::for_tree(&records.root());
     let file = files.file(path)?;
     write(&file)?;
     file.announce();

@@ -28,72 +28,70 @@ use crate::runner::resolve::github_step;
 /// The time between two looks at the log of a run that goes on.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-options! {
-    #[derive(Debug, Args)]
-    pub struct ReplayArgs {
-        /// The run: its number, last, last~N, an exported run, or an event log.
-        [path] #[arg(default_value_t)]
-        run: RunRef,
-        /// If the run is in progress, follow it until it finishes.
-        [harmless] #[arg(short, long)]
-        follow: bool,
+#[derive(Debug, Args)]
+pub struct ReplayArgs {
+    /// The run: its number, last, last~N, an exported run, or an event log.
+    #[arg(default_value_t)]
+    run: RunRef,
+    /// If the run is in progress, follow it until it finishes.
+    #[arg(short, long)]
+    follow: bool,
 
-        /// How to show progress [default: plain; with --follow, bar on a terminal].
-        [harmless] #[arg(short, long, value_name = "STYLE", help_heading = heading::OUTPUT)]
-        progress: Option<ProgressStyle>,
-        /// Which tests' output to show. Output of passing tests is recorded only if the run showed it [default: failed].
-        [harmless] #[arg(long, value_name = "failed|all|passed|none", help_heading = heading::OUTPUT)]
-        show_output: Option<ShowOutput>,
-        /// When to colour output [default: auto].
-        [harmless] #[arg(long, value_name = "auto|always|never", help_heading = heading::OUTPUT)]
-        color: Option<Color>,
-        /// Print the command of each test that has a result.
-        [harmless] #[arg(short, long, conflicts_with = "follow", help_heading = heading::OUTPUT)]
-        verbose: bool,
-        /// Print where each test ran, and why.
-        [harmless] #[arg(long, help_heading = heading::OUTPUT)]
-        explain: bool,
-        /// Print the slowest tests at the end.
-        [harmless] #[arg(long, help_heading = heading::OUTPUT)]
-        time: bool,
+    /// How to show progress [default: plain; with --follow, bar on a terminal].
+    #[arg(short, long, value_name = "STYLE", help_heading = heading::OUTPUT)]
+    progress: Option<ProgressStyle>,
+    /// Which tests' output to show. Output of passing tests is recorded only if the run showed it [default: failed].
+    #[arg(long, value_name = "failed|all|passed|none", help_heading = heading::OUTPUT)]
+    show_output: Option<ShowOutput>,
+    /// When to colour output [default: auto].
+    #[arg(long, value_name = "auto|always|never", help_heading = heading::OUTPUT)]
+    color: Option<Color>,
+    /// Print the command of each test that has a result.
+    #[arg(short, long, conflicts_with = "follow", help_heading = heading::OUTPUT)]
+    verbose: bool,
+    /// Print where each test ran, and why.
+    #[arg(long, help_heading = heading::OUTPUT)]
+    explain: bool,
+    /// Print the slowest tests at the end.
+    #[arg(long, help_heading = heading::OUTPUT)]
+    time: bool,
 
-        /// Number of slowest tests in --time and --json-report [default: 100].
-        [harmless] #[arg(long, value_name = "N", help_heading = heading::REPORTS)]
-        slow_tests_cutoff: Option<usize>,
-        /// Write results to this file as JSON, in V8's format.
-        [path] #[arg(long, visible_alias = "json-test-results", value_name = "FILE", help_heading = heading::REPORTS)]
-        json_report: Option<PathBuf>,
-        /// Write a JUnit XML report to this file.
-        [path] #[arg(long, visible_alias = "junitout", value_name = "FILE", help_heading = heading::REPORTS)]
-        junit: Option<PathBuf>,
-        /// Write results to this file as TAP.
-        [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
-        logfile: Option<PathBuf>,
-        /// Name of the test suite in the JUnit report [default: that of your project's directory, else v8tests].
-        [harmless] #[arg(long, value_name = "NAME", help_heading = heading::REPORTS)]
-        junittestsuite: Option<String>,
-        /// Write a new list of the tests that did not pass to this file, for --expectations.
-        [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
-        write_expectations: Option<PathBuf>,
-        /// Write the scores to this file: .md, .json, .html or .svg. Can be repeated.
-        [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
-        conformance: Vec<PathBuf>,
-        /// Append a line for each verdict to this file.
-        [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
-        ci_test_completion: Option<PathBuf>,
-        /// Write the outcome of every attempt to this file, as JSON in Chromium's format 3.
-        [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
-        flakiness_results: Option<PathBuf>,
-        /// Write the results of the Web Platform Tests to this file, as JSON in the format of wpt.fyi.
-        [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
-        wptreport: Option<PathBuf>,
-        /// Write the start and end time of every attempt to this file.
-        [path] #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
-        log_test_schedule: Option<PathBuf>,
-        /// On GitHub Actions, print no annotations and write no job summary.
-        [harmless] #[arg(long, help_heading = heading::REPORTS)]
-        no_github: bool,
-    }
+    /// Number of slowest tests in --time and --json-report [default: 100].
+    #[arg(long, value_name = "N", help_heading = heading::REPORTS)]
+    slow_tests_cutoff: Option<usize>,
+    /// Write results to this file as JSON, in V8's format.
+    #[arg(long, visible_alias = "json-test-results", value_name = "FILE", help_heading = heading::REPORTS)]
+    json_report: Option<PathBuf>,
+    /// Write a JUnit XML report to this file.
+    #[arg(long, visible_alias = "junitout", value_name = "FILE", help_heading = heading::REPORTS)]
+    junit: Option<PathBuf>,
+    /// Write results to this file as TAP.
+    #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
+    logfile: Option<PathBuf>,
+    /// Name of the test suite in the JUnit report [default: that of your project's directory, else v8tests].
+    #[arg(long, value_name = "NAME", help_heading = heading::REPORTS)]
+    junittestsuite: Option<String>,
+    /// Write a new list of the tests that did not pass to this file, for --expectations.
+    #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
+    write_expectations: Option<PathBuf>,
+    /// Write the scores to this file: .md, .json, .html or .svg. Can be repeated.
+    #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
+    conformance: Vec<PathBuf>,
+    /// Append a line for each verdict to this file.
+    #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
+    ci_test_completion: Option<PathBuf>,
+    /// Write the outcome of every attempt to this file, as JSON in Chromium's format 3.
+    #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
+    flakiness_results: Option<PathBuf>,
+    /// Write the results of the Web Platform Tests to this file, as JSON in the format of wpt.fyi.
+    #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
+    wptreport: Option<PathBuf>,
+    /// Write the start and end time of every attempt to this file.
+    #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
+    log_test_schedule: Option<PathBuf>,
+    /// On GitHub Actions, print no annotations and write no job summary.
+    #[arg(long, help_heading = heading::REPORTS)]
+    no_github: bool,
 }
 
 /// Replays a run, and returns its exit code.
@@ -128,7 +126,7 @@ pub fn replay(place: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandErr
         &context,
         &reader,
         repeats,
-        ReportFiles::for_tree(&*place.root()?),
+        ReportFiles::for_tree(&place.root()),
     )?;
 
     let mut relay = reporters.relay();

@@ -23,7 +23,7 @@ const MAX_CAUSES: usize = 20;
 /// Returns the command line of `runner verify`: that of a run. Its help shows only the options that choose builds and tests.
 pub fn command() -> Command {
     const SHOWN: [&str; 2] = [heading::SELECTION, heading::TREE];
-    const HIDDEN: &[&str] = option_ids!(Args: tree.untrusted_tree, exclude, filter);
+    const HIDDEN: &[&str] = option_ids!(Args: exclude, filter);
     Args::command()
         .name("runner verify")
         .bin_name("runner verify")

@@ -65,7 +65,7 @@ pub fn main(args: &Args, first: &Request, tell: &dyn Fn(String)) -> ExitCode {
                 request.outputs.opens_html = false;
                 round(&request, &context, &mut files)
             }
-            // Tests can make any directory look like a root, and would so choose what counts as the tree's.
+            // An edit or a test has made another directory look like the root.
             Ok(request) => refused(
                 &ResolveError::MovedRoot(request.subject.root),
                 &context,

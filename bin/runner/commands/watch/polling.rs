@@ -321,10 +321,6 @@ fn files_below(dir: &Path, depth: usize) -> impl Iterator<Item = PathBuf> + use<
 }
 
 /// Returns a digest of the content of a small file.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "the digest stays in memory, and only decides whether a round begins"
-)]
 fn content(path: &Path) -> Option<u64> {
     stamp(path).filter(|state| state.size <= MAX_COMPARED_BYTES)?;
     Some(hash(&flotilla_os::read(path).ok()?))

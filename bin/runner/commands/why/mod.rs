@@ -27,21 +27,19 @@ use crate::runner::args::help::showing_only;
 use crate::runner::args::{Args, from_matches};
 use crate::runner::resolve::names_as_text;
 
-options! {
-    /// The options of `runner why`.
-    #[derive(Debug, Parser)]
-    pub(crate) struct WhyCommand {
-        /// Explain the machines of a run instead of a test: what each did, or why it was not used.
-        [harmless] #[arg(long)]
-        peers: bool,
+/// The options of `runner why`.
+#[derive(Debug, Parser)]
+pub(crate) struct WhyCommand {
+    /// Explain the machines of a run instead of a test: what each did, or why it was not used.
+    #[arg(long)]
+    peers: bool,
 
-        /// Print a JSON object instead of text.
-        [harmless] #[arg(long)]
-        json: bool,
+    /// Print a JSON object instead of text.
+    #[arg(long)]
+    json: bool,
 
-        [group] #[command(flatten)]
-        run: Args,
-    }
+    #[command(flatten)]
+    run: Args,
 }
 
 /// The options that `--help` shows. A run's other options are accepted, but hidden.

@@ -1,7 +1,7 @@
 //! Opens the current tree with the options of a run.
 //!
 //! Opening a suite may run a command that lists its tests, and options choose that command. So of a record that this
-//! user's runner did not write here, only [harmless](Class::Harmless) options count. The others count only while no
+//! user's runner did not write here, only [harmless](HARMLESS) options count. The others count only while no
 //! command runs: a test may have written to the record, and a question should not start yesterday's program.
 
 use std::collections::BTreeSet;
@@ -20,15 +20,55 @@ use flotilla_run::{Intent, PlanError, Request};
 use flotilla_suites::{Options, Products, Wanted};
 use serde_json::Value;
 
-use crate::options::{Class, Declares, all};
 use crate::runner::args::Args;
 use crate::runner::commands::error::CommandError;
 use crate::runner::resolve::{Mode, resolve};
 
-/// The recorded options that only take rights away. They count whoever has written the record.
-const RESTRICTING: [&str; 2] = ["untrusted-tree", "sandbox"];
 /// The recorded options that choose variants or say where the build is, but change no outcome.
 const CHOOSING: [&str; 4] = ["variants", "outdir", "arch", "mode"];
+
+/// The recorded options that name no program, no file and no argument of a program.
+const HARMLESS: [&str; 39] = [
+    "no-config",
+    "asan",
+    "msan",
+    "tsan",
+    "ubsan-vptr",
+    "cfi-vptr",
+    "no-i18n",
+    "no-snap",
+    "dcheck-always-on",
+    "predictable",
+    "gcov-coverage",
+    "novfp3",
+    "build-type",
+    "features",
+    "one-mode",
+    "skip-tests",
+    "variants",
+    "slow-tests",
+    "pass-fail-tests",
+    "flaky-tests",
+    "flaky-from-history",
+    "run-skipped",
+    "dont-skip-slow-simulator-tests",
+    "missing",
+    "warm",
+    "warm-check",
+    "random-seed",
+    "timeout",
+    "max-output",
+    "framework",
+    "no-harness",
+    "isolates",
+    "gc-stress",
+    "random-gc-stress",
+    "worker",
+    "expect-fail",
+    "check-deopts",
+    "abort-on-timeout",
+    "isolate-network",
+];
 
 /// The tree, opened for the tests that a text selects.
 pub struct TodaysTree {
@@ -51,27 +91,15 @@ impl TodaysTree {
         run: Option<&RunReader>,
         text: &str,
     ) -> Result<Self, CommandError> {
-        // Looking for the records has printed the notes about the settings.
-        let own = resolve(given, &Mode::Inquiry, environment, &|_| ());
         let recorded = given.missing_from(&run.map(recorded_options).unwrap_or_default());
-        let mut given = given.clone();
-        // No option of a record, such as `--no-config`, may lift the sandbox that the user has asked for.
-        given.settings.sandbox |= match &own {
-            Ok(request) => request.subject.is_sandbox_of_user,
-            // A tree can make its settings invalid, and then those of the user are not known.
-            Err(refusal) => refusal.request.subject.is_confined(),
-        };
-        // Only the user's own sandbox lets the code of an untrusted tree run.
-        let refuses_code =
-            !given.settings.sandbox && own.is_ok_and(|own| own.subject.untrusted_tree);
         let attempt = |is_taken: &dyn Fn(&str) -> bool| -> Result<Self, CommandError> {
             let (taken, dropped): (OptionValues, _) = recorded
                 .clone()
                 .into_iter()
                 .partition(|(name, _)| is_taken(name));
             let args = given.with_recorded(&taken).map_err(io::Error::from)?;
-            let mut request = resolve(&args, &Mode::Inquiry, environment, &|_| ())?;
-            request.subject.is_sandbox_of_user &= !refuses_code;
+            // Looking for the records has printed the notes about the settings.
+            let request = resolve(&args, &Mode::Inquiry, environment, &|_| ())?;
             let may_run_commands = taken.keys().all(|name| is_harmless(name));
             let (products, options) = open(&request, text, may_run_commands)?;
             Ok(Self {
@@ -83,12 +111,8 @@ impl TodaysTree {
         };
 
         // The first attempt takes all options of the run. If that is not safe, or the tree cannot be opened so (the engine
-        // may be gone), the second takes the harmless ones, and the last only those that restrict.
-        // Tests in the sandbox can change the record.
-        let is_safe = run.is_some_and(RunReader::is_own)
-            && !given.settings.sandbox
-            && !recorded.contains_key("sandbox");
-        if is_safe
+        // may be gone), the second takes the harmless ones, and the last none.
+        if run.is_some_and(RunReader::is_own)
             && !recorded.keys().all(|name| is_harmless(name))
             && let Ok(tree) = attempt(&|_| true)
         {
@@ -99,7 +123,7 @@ impl TodaysTree {
         {
             return Ok(tree);
         }
-        attempt(&|name| RESTRICTING.contains(&name))
+        attempt(&|_| false)
     }
 
     /// Returns the full names of the tests that the text selects.
@@ -176,13 +200,13 @@ fn recorded_options(run: &RunReader) -> OptionValues {
     [&request.subject, &request.selection, &request.invocation]
         .into_iter()
         .flat_map(Clone::clone)
+        // Whether this process is inside the sandbox was decided before any record was read.
+        .filter(|(name, _)| name != "sandbox")
         .collect()
 }
 
 fn is_harmless(name: &str) -> bool {
-    all(Args::OPTIONS)
-        .iter()
-        .any(|option| option.class == Class::Harmless && option.key() == name)
+    HARMLESS.contains(&name)
 }
 
 fn words(options: &OptionValues) -> Vec<OsString> {
@@ -211,7 +235,7 @@ fn open(
     text: &str,
     may_run_commands: bool,
 ) -> Result<(Products, Options), PlanError> {
-    // As for --list, no engine is needed, and --untrusted-tree refuses commands.
+    // As for --list, no engine is needed.
     let mut setup = TreeSetup::for_tests(request, Intent::List)?;
     setup.options.tests = PrintedNames::selectors(&[text.to_owned()]);
     setup.options.may_be_part = true;

@@ -5,53 +5,55 @@ use std::path::PathBuf;
 
 use clap::Parser;
 
-options! {
-    /// Runs tests for another runner
-    ///
-    /// With --join, it connects to a runner that was started with --listen. It needs only that connection and the secret:
-    /// no daemon, no pairing, no checkout. It comes back after a lost connection, and ends with 0 when the run is over.
-    ///
-    /// Without --join, it works over standard input and output for the runner that started it. --ssh and --slurm start it
-    /// for you. For --launch, write a command that ends in 'runner worker', such as 'docker exec -i NAME runner worker'.
-    #[derive(Debug, Parser)]
-    #[command(name = "runner worker", bin_name = "runner worker", max_term_width = 80)]
-    pub struct WorkerCommand {
-        /// Number of tests to run in parallel [default: one for each processor].
-        [harmless] #[arg(short, long, value_name = "N")]
-        pub jobs: Option<u16>,
+/// Runs tests for another runner
+///
+/// With --join, it connects to a runner that was started with --listen. It needs only that connection and the secret:
+/// no daemon, no pairing, no checkout. It comes back after a lost connection, and ends with 0 when the run is over.
+///
+/// Without --join, it works over standard input and output for the runner that started it. --ssh and --slurm start it
+/// for you. For --launch, write a command that ends in 'runner worker', such as 'docker exec -i NAME runner worker'.
+#[derive(Debug, Parser)]
+#[command(
+    name = "runner worker",
+    bin_name = "runner worker",
+    max_term_width = 80
+)]
+pub struct WorkerCommand {
+    /// Number of tests to run in parallel [default: one for each processor].
+    #[arg(short, long, value_name = "N")]
+    pub jobs: Option<u16>,
 
-        /// Directory that keeps the inputs for the next run [default: ~/.cache/flotilla/worker/HOSTNAME].
-        [path] #[arg(long, value_name = "DIR")]
-        pub store: Option<PathBuf>,
+    /// Directory that keeps the inputs for the next run [default: ~/.cache/flotilla/worker/HOSTNAME].
+    #[arg(long, value_name = "DIR")]
+    pub store: Option<PathBuf>,
 
-        /// Wait for one runner at this unix socket instead. It connects with --launch unix:PATH.
-        [path] #[arg(long, value_name = "PATH")]
-        pub socket: Option<PathBuf>,
+    /// Wait for one runner at this unix socket instead. It connects with --launch unix:PATH.
+    #[arg(long, value_name = "PATH")]
+    pub socket: Option<PathBuf>,
 
-        /// Join the runner that listens at this address. The secret is read from FLOTILLA_JOIN_SECRET. Can be repeated for a
-        /// runner with several addresses.
-        [network] #[arg(long, value_name = "HOST:PORT", conflicts_with = "socket", value_parser = host_and_port)]
-        pub join: Vec<String>,
+    /// Join the runner that listens at this address. The secret is read from FLOTILLA_JOIN_SECRET. Can be repeated for a
+    /// runner with several addresses.
+    #[arg(long, value_name = "HOST:PORT", conflicts_with = "socket", value_parser = host_and_port)]
+    pub join: Vec<String>,
 
-        /// The --join-id of that runner.
-        [network] #[arg(long, value_name = "ID", requires = "join")]
-        pub join_id: Option<String>,
+    /// The --join-id of that runner.
+    #[arg(long, value_name = "ID", requires = "join")]
+    pub join_id: Option<String>,
 
-        /// Read the secret from this file instead, which must have the mode 0600.
-        [secret] #[arg(long, value_name = "FILE", requires = "join")]
-        pub join_secret_file: Option<PathBuf>,
+    /// Read the secret from this file instead, which must have the mode 0600.
+    #[arg(long, value_name = "FILE", requires = "join")]
+    pub join_secret_file: Option<PathBuf>,
 
-        /// How long to look for the runner, at first and after a lost connection. Then the worker ends with 0.
-        [harmless] #[arg(long, value_name = "SECONDS", requires = "join", default_value_t = 300)]
-        pub join_wait: u32,
+    /// How long to look for the runner, at first and after a lost connection. Then the worker ends with 0.
+    #[arg(long, value_name = "SECONDS", requires = "join", default_value_t = 300)]
+    pub join_wait: u32,
 
-        /// Print a new secret for --join and --listen, and do nothing else.
-        [harmless] #[arg(long, exclusive = true)]
-        pub new_secret: bool,
+    /// Print a new secret for --join and --listen, and do nothing else.
+    #[arg(long, exclusive = true)]
+    pub new_secret: bool,
 
-        [harmless] #[arg(long, hide = true, requires = "join")]
-        pub pilot: Option<u32>,
-    }
+    #[arg(long, hide = true, requires = "join")]
+    pub pilot: Option<u32>,
 }
 
 /// Checks that an address has a port. A worker would look for a misspelt one for minutes, and then end with 0.

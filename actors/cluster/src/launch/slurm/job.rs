@@ -1,10 +1,5 @@
 //! The job of a run's pilots: its directory, its submission, and its cancellation.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "these directories are private, and no tree names them"
-)]
-
 use std::ffi::OsString;
 use std::fs::{self, DirBuilder};
 use std::io;

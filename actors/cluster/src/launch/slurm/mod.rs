@@ -212,10 +212,6 @@ impl PilotsState {
 }
 
 /// Adds the last words of a pilot to the end of its job.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "the directory is the user's own, and private"
-)]
 fn explained(end: &str, number: u32, dir: &Path) -> String {
     match flotilla_os::read(&dir.join(format!("{number}.log"))).map(|log| last_lines(&log)) {
         Ok(Some(words)) => format!("its job {end}: {words}"),

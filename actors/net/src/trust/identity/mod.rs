@@ -4,11 +4,6 @@
 //! A daemon holds a [`Claim`] to it while it runs. Every file is written under a temporary name and
 //! then renamed, so it is complete or absent whenever the machine stops.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "the home is private, which this module checks"
-)]
-
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
 

@@ -3,11 +3,6 @@
 //! `git bisect start` notes the branch of the repository and of each submodule, and what else must be brought back is
 //! [parked](parking) on disk. So [`reset`] can restore the checkout even after this process was killed.
 
-#![allow(
-    clippy::disallowed_methods,
-    reason = "bisect builds the tree, so it refuses one that is not trusted"
-)]
-
 mod copies;
 mod mover;
 mod parking;

@@ -179,10 +179,6 @@ fn replace(parked: &Path, place: &Path, occupant: Occupant) -> Result<(), Bisect
     rename(parked, place)
 }
 
-#[expect(
-    clippy::disallowed_methods,
-    reason = "a draft cannot move a directory, and a rename follows no link at its ends"
-)]
 fn rename(from: &Path, to: &Path) -> Result<(), BisectError> {
     let parent = to.parent().unwrap_or(to);
     flotilla_os::create_dirs(parent).map_err(BisectError::at("create", parent))?;

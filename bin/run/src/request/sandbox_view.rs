@@ -1,0 +1,47 @@
+//! What a process inside `--sandbox` knows about the boundary around it.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use flotilla_os::ReadRoot;
+use serde::{Deserialize, Serialize};
+
+/// What the outer process of `--sandbox` has made visible. The kernel enforces that, whatever this process does with it.
+///
+/// Paths are absolute and have no symlinks. They are `OsString`s because serde rejects paths that are not UTF-8.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct SandboxView {
+    /// The checkout, which is writable.
+    pub checkout: OsString,
+    /// The read-only paths outside it: those that the user has named, and this program. Some may not exist.
+    pub inputs: Vec<OsString>,
+    /// The writable files outside it.
+    pub reports: Vec<OsString>,
+    /// The private cache of this checkout.
+    pub cache: OsString,
+    /// The user's symlinks on the way to these paths, each with its target.
+    pub links: Vec<(OsString, OsString)>,
+    /// The path and the text of the user's `runner.toml`, without the tables that may contain credentials.
+    pub user_config: Option<(OsString, String)>,
+    /// The environment variables that have passed the boundary.
+    pub variables: Vec<(OsString, OsString)>,
+}
+
+impl SandboxView {
+    /// Returns the checkout.
+    pub fn checkout(&self) -> &Path {
+        self.checkout.as_ref()
+    }
+
+    /// Returns where an absolute path leads, if it is missing and the boundary may be the reason.
+    pub fn hidden_target(&self, path: &Path) -> Option<PathBuf> {
+        if path.exists() {
+            return None;
+        }
+        let target = ReadRoot::default().destination(path).path().to_owned();
+        let mut visible = self.inputs.iter().chain(&self.reports);
+        let is_visible =
+            target.starts_with(&self.checkout) || visible.any(|dir| target.starts_with(dir));
+        (!is_visible).then_some(target)
+    }
+}

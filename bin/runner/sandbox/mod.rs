@@ -1,0 +1,107 @@
+//! `--sandbox`: the outer process, which starts `runner` again inside a boundary. See docs/design/security.md.
+//!
+//! This code runs with all of the user's privileges, in a checkout that may be hostile. So it reads only the command line,
+//! the environment and the user's own `runner.toml`. It must never open a file in the checkout or follow a symlink there.
+
+#[cfg(target_os = "linux")]
+mod boundary;
+mod error;
+mod options;
+#[cfg(target_os = "linux")]
+mod paths;
+
+use clap::ArgMatches;
+use flotilla_messages::ExitCode;
+use flotilla_run::request::Environment;
+
+#[cfg(target_os = "linux")]
+use self::boundary::enter;
+use self::error::SandboxError;
+use self::options::UserOptions;
+
+/// The subcommands that open neither a tree nor its history.
+const WITHOUT_TREE: [&str; 5] = ["worker", "completions", "man", "host list", "host show"];
+
+/// The subcommands that cannot work inside, with the reasons.
+const REJECTED_SUBCOMMANDS: [(&str, &str); 2] = [
+    ("bisect", "it builds each commit outside any sandbox"),
+    ("peers", ONLY_LOCAL),
+];
+
+/// The options that cannot work inside: the key, the spelling and the reason.
+const REJECTED_OPTIONS: [(&str, &str, &str); 10] = [
+    ("network", "--network", ONLY_LOCAL),
+    ("peer", "--peer", ONLY_LOCAL),
+    ("ssh", "--ssh", ONLY_LOCAL),
+    ("launch-commands", "--launch", ONLY_LOCAL),
+    ("listen", "--listen", ONLY_LOCAL),
+    ("slurm", "--slurm", ONLY_LOCAL),
+    ("remote-url", "--remote", ONLY_LOCAL),
+    ("baseline", "--baseline", "the sandbox runs only one build"),
+    (
+        "debugger",
+        "--debugger",
+        "tests in the sandbox have no terminal",
+    ),
+    ("open", "--open", "the sandbox has no browser"),
+];
+
+const ONLY_LOCAL: &str = "the sandbox has no network, and runs all tests on this machine";
+
+/// Runs the command inside the sandbox if the user has asked for that, and returns its exit code. Returns `None` if the
+/// caller should run it, which includes the case that this process is inside already.
+pub fn run_if_requested(name: &str, matches: &ArgMatches, environment: &Environment) -> Option<u8> {
+    let full_name = match matches.subcommand_name() {
+        Some(inner) => format!("{name} {inner}"),
+        None if name == "host" => "host list".to_owned(),
+        None => name.to_owned(),
+    };
+    if environment.sandbox.is_some() || WITHOUT_TREE.contains(&full_name.as_str()) {
+        return None;
+    }
+    let options = UserOptions::typed(&full_name, matches);
+    if !options.asks_for_sandbox(environment) {
+        return None;
+    }
+    let result = check_supported(name, &options).and_then(|()| enter(options, environment));
+    Some(result.unwrap_or_else(|error| {
+        notice!("runner: {error}");
+        error.exit_code().into()
+    }))
+}
+
+/// Reminds the user of the boundary after a command inside has failed in a way that a missing file can explain.
+pub fn explain_exit(code: ExitCode, environment: &Environment) {
+    if code == ExitCode::Broken && environment.sandbox.is_some() {
+        notice!(
+            "note: the sandbox contains only the checkout and the installed system; add other paths with --inputs PATH"
+        );
+    }
+}
+
+fn check_supported(name: &str, options: &UserOptions) -> Result<(), SandboxError> {
+    for (subcommand, reason) in REJECTED_SUBCOMMANDS {
+        if name == subcommand {
+            let what = format!("`runner {name}`");
+            return Err(SandboxError::Unsupported { what, reason });
+        }
+    }
+    for (key, option, reason) in REJECTED_OPTIONS {
+        if options.value(key).is_some() {
+            let what = option.to_owned();
+            return Err(SandboxError::Unsupported { what, reason });
+        }
+    }
+    if options.value("local-jobs").is_some_and(|jobs| jobs == "0") {
+        return Err(SandboxError::Unsupported {
+            what: "--local-jobs=0".to_owned(),
+            reason: ONLY_LOCAL,
+        });
+    }
+    Ok(())
+}
+
+#[cfg(not(target_os = "linux"))]
+fn enter(_: UserOptions, _: &Environment) -> Result<u8, SandboxError> {
+    Err(SandboxError::NotLinux)
+}
