@@ -60,7 +60,7 @@ fn run(words: &[OsString]) -> u8 {
         (Ok(()), None) if name == "shell" => flotilla_shell::run(rest).into(),
         (Ok(()), None) => commands::exit_code(help::main(rest, commands::whole())),
     };
-    sandbox::explain_exit(code, &environment);
+    sandbox::explain_exit(name, code, &environment);
     code.into()
 }
 

@@ -40,6 +40,8 @@ pub struct OutsideError {
 pub struct ReadRoot {
     path: PathBuf,
     fence: Option<Arc<Fence>>,
+    /// Files and directories, without links, that no path may lead to.
+    forbidden: Arc<[PathBuf]>,
     max_bytes: u64,
     /// Whether files may be written through its symlinks to directories.
     pub(crate) writes_through_links: bool,
@@ -61,6 +63,7 @@ impl ReadRoot {
         Self {
             path: path.into(),
             fence: None,
+            forbidden: Arc::default(),
             max_bytes: MAX_BYTES,
             writes_through_links: true,
         }
@@ -102,13 +105,21 @@ impl ReadRoot {
         }
     }
 
+    /// Returns the same root, which opens nothing at or below these paths. They must be absolute, and have no symlinks.
+    #[must_use]
+    pub fn with_forbidden(self, paths: Vec<PathBuf>) -> Self {
+        Self {
+            forbidden: paths.into(),
+            ..self
+        }
+    }
+
     /// Returns a root with the same rules, whose relative paths begin at `dir`.
     #[must_use]
     pub fn at(&self, dir: impl AsRef<Path>) -> Self {
         Self {
             path: self.path.join(dir),
-            fence: self.fence.clone(),
-            ..*self
+            ..self.clone()
         }
     }
 
@@ -126,10 +137,20 @@ impl ReadRoot {
     /// An error of the system, or an [`OutsideError`].
     pub fn open_any(&self, path: impl AsRef<Path>) -> io::Result<File> {
         let path = self.path.join(path);
-        match &self.fence {
-            Some(fence) => fence.open(&path),
-            None => open_anywhere(&path),
+        let file = match &self.fence {
+            Some(fence) => fence.open(&path)?,
+            None => open_anywhere(&path)?,
+        };
+        // The open file is checked, since its path may lead elsewhere by now.
+        #[cfg(target_os = "linux")]
+        if !self.forbidden.is_empty() {
+            let descriptor = std::os::fd::AsRawFd::as_raw_fd(&file);
+            let real = fs::read_link(format!("/proc/self/fd/{descriptor}"))?;
+            if self.forbidden.iter().any(|path| real.starts_with(path)) {
+                return Err(ErrorKind::PermissionDenied.into());
+            }
         }
+        Ok(file)
     }
 
     /// Returns the entries of a directory.

@@ -244,6 +244,27 @@ fn reports_outside_the_checkout_are_written_by_runner_alone() {
 
 #[test]
 #[ignore = "needs confinement"]
+fn runner_reads_no_outside_report_through_a_link_of_the_checkout() {
+    let user = User::new();
+    let log = user.file("earlier.log", CANARY, 0o644);
+    let tree = scripts("[[judge.comment]]\npattern = '(.+)'\nstdout = '$1'", "");
+    symlink(&log, tree.path("test/s/b.sh")).unwrap();
+    let ran = run(&user, &tree, &format!("--ci-test-completion={log}"));
+    assert!(ran.all().contains("permission denied"), "{}", ran.all());
+    assert!(!ran.all().contains(CANARY), "{}", ran.all());
+}
+
+#[test]
+#[ignore = "needs confinement"]
+fn no_config_does_not_turn_the_users_sandbox_off() {
+    let user = User::new();
+    user.file(".config/flotilla/runner.toml", "sandbox = true", 0o600);
+    let tree = scripts("", &format!("! cat {}", shown(&user, ".ssh/key")));
+    says(&user.run(&tree, &["--no-config"]), 0, &["1 passed"]);
+}
+
+#[test]
+#[ignore = "needs confinement"]
 fn inputs_and_reports_can_be_pipes() {
     let user = User::new();
     let tree = scripts("", "");

@@ -115,7 +115,7 @@ options! {
         #[arg(short = 'r', long = "run", value_name = "N,M", value_parser = node_shard, conflicts_with = "shard_count", help_heading = "Node.js")]
         pub node_shard: Option<Shard>,
 
-        /// List tests instead of running them. Some suites run a command for that, which -v prints.
+        /// List tests instead of running them. Some suites run a command for that.
         #[arg(long, help_heading = heading::LISTING)]
         pub list: bool,
 

@@ -160,6 +160,10 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
         HostCommand::Show(args) => print(&text_of(&args.kind)?)?,
         HostCommand::Init(args) => {
             let options = args.engine.options(None, environment)?;
+            if environment.sandbox.is_some() {
+                let root = options.root.clone().without_writes_through_links();
+                root.destination(&args.output).check()?;
+            }
             create(&args.output, &ShellProbe::host_file(options)?)?;
             let path = args.output.display();
             print(&format!(

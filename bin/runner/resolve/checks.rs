@@ -15,15 +15,15 @@ pub fn check(given: &Given<'_>, request: &Request) -> Result<(), ResolveError> {
     let Given { args, mode, .. } = *given;
     names_as_text("TESTS", &given.located.tests)?;
     names_as_text("--exclude", &args.exclude)?;
+    if *mode == Mode::Inquiry {
+        return Ok(());
+    }
     let host = request.subject.host.as_ref();
     let host_file = host.map(|host| request.subject.root.join(host));
     check_visible(
         request.named_paths().into_iter().chain(host_file),
         given.environment,
     )?;
-    if *mode == Mode::Inquiry {
-        return Ok(());
-    }
     given.shard()?;
     if let Some(reason) = args
         .inert

@@ -14,12 +14,12 @@ use crate::options::ConfigError;
 pub enum ResolveError {
     #[error("cannot open the tree {}: {}", .0.display(), .1)]
     Root(PathBuf, #[source] io::Error),
-    #[error(
-        "no test tree in this directory{}\n    \
-         to set up your own project: runner init\n    \
-         for a checkout of V8, Node.js or test262 elsewhere: runner --root DIR",
-        if *.is_sandboxed { ", and --sandbox does not look above it" } else { " or above it" }
-    )]
+    #[error("no test tree in this directory{}", if *.is_sandboxed {
+        ", and --sandbox does not look above it\nhelp: run this in the root of the checkout, or name that with --root"
+    } else {
+        " or above it\n    to set up your own project: runner init\n    \
+         for a checkout of V8, Node.js or test262 elsewhere: runner --root DIR"
+    })]
     NoRoot { is_sandboxed: bool },
     #[error(transparent)]
     NoGoogleTest(#[from] NoGoogleTest),

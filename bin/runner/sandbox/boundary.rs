@@ -195,7 +195,8 @@ impl<'a> Boundary<'a> {
 
     /// Reads the user's `runner.toml`. It is passed on as text, because the file may contain credentials.
     fn add_user_config(&mut self, options: &mut UserOptions) -> Result<(), SandboxError> {
-        let Some(path) = options.file(self.environment) else {
+        let is_wanted = options.value("no-config").is_none();
+        let Some(path) = UserOptions::file(self.environment).filter(|_| is_wanted) else {
             return Ok(());
         };
         if self.resolver.passes_through_checkout(&path) {
@@ -255,12 +256,17 @@ impl<'a> Boundary<'a> {
                 let found = self
                     .find_input(&path)
                     .map_err(|problem| problem.at(&path))?;
+                if key == "inputs" && found.is_some() {
+                    path.metadata()
+                        .map_err(|error| PathProblem::Io(error).at(&path))?;
+                }
                 added.extend(found.filter(|real| INPUTS.contains(&key) || real.is_file()));
             }
         }
         self.view.inputs.extend(added.iter().map(OsString::from));
 
         added.retain(|path| path.exists());
+        added.dedup();
         if options.value("watch").is_some() {
             // A file that is mounted by itself keeps its old content inside when it is replaced outside.
             let has_directory =

@@ -70,12 +70,17 @@ pub fn run_if_requested(name: &str, matches: &ArgMatches, environment: &Environm
     }))
 }
 
-/// Reminds the user of the boundary after a command inside has failed in a way that a missing file can explain.
-pub fn explain_exit(code: ExitCode, environment: &Environment) {
-    if code == ExitCode::Broken && environment.sandbox.is_some() {
+/// Reminds the user of the boundary after the subcommand `name` has ended inside.
+pub fn explain_exit(name: &str, code: ExitCode, environment: &Environment) {
+    if environment.sandbox.is_none() {
+        return;
+    }
+    if code == ExitCode::Broken {
         notice!(
             "note: the sandbox contains only the checkout and the installed system; add other paths with --inputs PATH"
         );
+    } else if matches!(name, "init" | "why") {
+        notice!("note: add --sandbox to the commands above");
     }
 }
 

@@ -78,11 +78,8 @@ impl UserOptions {
         Ok(())
     }
 
-    /// Returns the path of the user's `runner.toml`, unless they have none or have turned it off.
-    pub fn file(&self, environment: &Environment) -> Option<PathBuf> {
-        if self.value("no-config").is_some() {
-            return None;
-        }
+    /// Returns the path of the user's `runner.toml`, if they have one.
+    pub fn file(environment: &Environment) -> Option<PathBuf> {
         let path = environment.config_directory.as_ref()?.join(SETTINGS_FILE);
         path.symlink_metadata().is_ok().then_some(path)
     }
@@ -134,8 +131,9 @@ impl UserOptions {
             Ok(layer) => options.add_layer(&layer, false),
             Err(_) => return true,
         }
+        // The file counts even with --no-config, which people pass to ignore that of a stranger.
         if options.value("sandbox").is_none()
-            && let Some(path) = options.file(environment)
+            && let Some(path) = Self::file(environment)
         {
             match config::read_user_file(path.clone()) {
                 Ok(Some(file)) => options.add_file(&file, environment),

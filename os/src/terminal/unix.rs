@@ -13,7 +13,8 @@ use nix::sys::signal::{SigSet, SigmaskHow, Signal};
 use rustix::fs::OFlags;
 use rustix::io::Errno;
 use rustix::termios::{
-    LocalModes, OptionalActions, QueueSelector, tcflush, tcgetattr, tcgetpgrp, tcsetattr,
+    InputModes, LocalModes, OptionalActions, QueueSelector, tcflush, tcgetattr, tcgetpgrp,
+    tcsetattr,
 };
 
 use super::TypedKeys;
@@ -217,7 +218,11 @@ impl ModeChange {
                 _ => break,
             }
         }
-        if tcgetattr(&terminal).is_ok_and(|modes| modes.local_modes == self.left) {
+        // The line editor of bash wants the same local modes as a run. Unlike a run, it also switches ICRNL off.
+        if let Ok(modes) = tcgetattr(&terminal)
+            && modes.local_modes == self.left
+            && modes.input_modes.contains(InputModes::ICRNL)
+        {
             let _ = switch_on(terminal, self.off);
         }
     }

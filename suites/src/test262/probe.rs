@@ -569,7 +569,7 @@ impl ShellProbe {
         check: &HostCheck,
         name: &str,
     ) -> Result<(ReadRoot, TestSource), HostError> {
-        let root = ReadRoot::new(self.dir.path());
+        let root = ReadRoot::restricted(self.dir.path(), []).map_err(|error| self.error(error))?;
         let file = format!("test/{name}.js");
         let text = format!("/*---\n{}\n---*/\n{}\n", check.matter, check.code).into_bytes();
         self.files

@@ -76,7 +76,7 @@ pub enum PlanError {
     LateSubcommand(String),
     /// The word after `--write-expectations` was meant as one of TESTS.
     #[error(
-        "will not write to '{list}', which names tests; to update the project's list for them: runner {list} --write-expectations",
+        "will not write to '{list}', which names tests; to update the project's list for them, reverse the order: {list} --write-expectations",
         list = .0.display()
     )]
     ListNamesTests(PathBuf),

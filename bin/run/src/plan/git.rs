@@ -55,6 +55,11 @@ pub enum GitError {
     /// Git has failed, with this first line.
     #[error("git: {0}")]
     Failed(String),
+    /// Git finds no repository inside the sandbox, and has said so with this line.
+    #[error(
+        "git: {0}\nhelp: if the repository is outside the sandbox, pass its .git with --inputs"
+    )]
+    Hidden(String),
 }
 
 /// Runs git for a tree.
@@ -137,8 +142,12 @@ impl<'a> Git<'a> {
             timeout: self.timeout,
             max_output: MAX_LIST,
         };
-        let top = session.path(dir, "--show-toplevel")?;
-        Ok((session, top))
+        match session.path(dir, "--show-toplevel") {
+            Err(GitError::Failed(message)) if environment.sandbox.is_some() => {
+                Err(GitError::Hidden(message))
+            }
+            top => Ok((session, top?)),
+        }
     }
 
     /// Returns the absolute paths of the files in the tree's repository that differ from those of a revision, including

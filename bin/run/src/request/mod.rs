@@ -72,11 +72,12 @@ impl Request {
     /// Returns the root of the tree, through which its files are read and written.
     pub fn root(&self) -> ReadRoot {
         let root = ReadRoot::new(&self.subject.root);
-        // In the sandbox, a symlink could otherwise redirect a report to the cache or to another report.
-        if self.subject.sandbox {
-            root.without_writes_through_links()
-        } else {
-            root
+        match &self.environment.sandbox {
+            // A symlink could otherwise lead `runner` to what tests cannot reach themselves.
+            Some(view) => root
+                .without_writes_through_links()
+                .with_forbidden(view.private_paths()),
+            None => root,
         }
     }
 

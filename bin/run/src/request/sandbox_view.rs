@@ -33,6 +33,17 @@ impl SandboxView {
         self.checkout.as_ref()
     }
 
+    /// Returns what `runner` can reach, but tests cannot.
+    pub fn private_paths(&self) -> Vec<PathBuf> {
+        let mut paths = vec!["/proc".into(), self.cache.clone().into()];
+        let reports = self
+            .reports
+            .iter()
+            .filter(|path| !self.inputs.contains(path));
+        paths.extend(reports.map(PathBuf::from));
+        paths
+    }
+
     /// Returns where an absolute path leads, if it is missing and the boundary may be the reason.
     pub fn hidden_target(&self, path: &Path) -> Option<PathBuf> {
         if path.exists() {
