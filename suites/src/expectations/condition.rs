@@ -56,6 +56,8 @@ impl From<&str> for Variable {
 pub struct Variables {
     values: BTreeMap<String, Variable>,
     lenient: bool,
+    /// What the error for an unknown name adds.
+    explanation: Option<&'static str>,
 }
 
 impl Variables {
@@ -63,6 +65,11 @@ impl Variables {
     /// that are newer than the known versions.
     pub fn allow_unknown(&mut self) {
         self.lenient = true;
+    }
+
+    /// Makes the error for a name that resembles no known one say this.
+    pub fn explain_unknown(&mut self, explanation: &'static str) {
+        self.explanation = Some(explanation);
     }
 
     /// True if what is not understood is unknown instead of an error.
@@ -325,10 +332,11 @@ impl<'a> Evaluation<'a> {
                     .keys()
                     .map(String::as_str)
                     .chain(["variant"]);
-                Err(Stop::at(
-                    expr,
-                    format!("unknown name '{name}'{}", hint(nearest(name, known))),
-                ))
+                let advice = match (nearest(name, known), self.variables.explanation) {
+                    (None, Some(explanation)) => format!("; {explanation}"),
+                    (similar, _) => hint(similar),
+                };
+                Err(Stop::at(expr, format!("unknown name '{name}'{advice}")))
             }
         }
     }

@@ -18,6 +18,18 @@ const KNOWN_FORMATS: &str = "known formats: a plain list of tests, [[expect]] ta
 /// The reason why a tree cannot be opened as requested. The messages read well after "cannot read the tests: ".
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
+    /// Two suites have the same name.
+    #[error(
+        "{option} names a suite called {name}, and so does {other}\nhelp: rename one of them, or remove the option"
+    )]
+    SameName {
+        /// The name.
+        name: String,
+        /// The option that names one of them.
+        option: &'static str,
+        /// The file or directory of the other one.
+        other: String,
+    },
     /// The directory of suites does not exist.
     #[error("there is no directory of test suites at {}", .0.display())]
     NoTestRoot(PathBuf),
@@ -290,6 +302,7 @@ impl OpenError {
                 | HostError::Content { .. },
             )
             | Self::SeveralBuilds { .. }
+            | Self::SameName { .. }
             | Self::OptionFile { .. }
             | Self::Option { .. } => ExitCode::Usage,
             Self::NoTestRoot(_)
