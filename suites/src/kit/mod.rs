@@ -9,6 +9,18 @@ pub mod for_tests;
 pub mod options;
 pub mod place;
 
+/// Returns V8's name for this machine's architecture.
+pub fn host_arch() -> &'static str {
+    match std::env::consts::ARCH {
+        "x86_64" => "x64",
+        "x86" => "ia32",
+        "aarch64" => "arm64",
+        "powerpc64" => "ppc64",
+        "loongarch64" => "loong64",
+        other => other,
+    }
+}
+
 /// Copies texts into a list of strings.
 pub fn owned(texts: &[&str]) -> Vec<String> {
     texts.iter().map(|text| (*text).into()).collect()

@@ -8,10 +8,10 @@ use std::path::Path;
 
 use flotilla_messages::System;
 
-use super::build::{V8Build, host_arch};
+use super::build::V8Build;
 use super::dialect::{Dialect, Layout, Property};
 use crate::kit::options::Options;
-use crate::kit::owned;
+use crate::kit::{host_arch, owned};
 
 /// The program that turns addresses into names. It is passed only if the tree has it: given a path that does not exist,
 /// sanitizers would not look for another symbolizer.

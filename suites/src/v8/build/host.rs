@@ -3,17 +3,7 @@
 use flotilla_messages::System;
 use flotilla_os::machine::cpuinfo;
 
-/// Returns V8's name for this machine's architecture.
-pub fn host_arch() -> &'static str {
-    match std::env::consts::ARCH {
-        "x86_64" => "x64",
-        "x86" => "ia32",
-        "aarch64" => "arm64",
-        "powerpc64" => "ppc64",
-        "loongarch64" => "loong64",
-        other => other,
-    }
-}
+use crate::kit::host_arch;
 
 /// Returns the name of this machine's system in status files.
 pub fn host_system() -> &'static str {

@@ -21,7 +21,7 @@ mod locate;
 mod tests;
 pub mod variables;
 
-pub use host::host_arch;
+pub use crate::kit::host_arch;
 pub use locate::config_of;
 
 /// Status variables that the configurations of classic trees do not contain. There, they are set by options of the
