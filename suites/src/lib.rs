@@ -21,10 +21,10 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! There are five kinds of suites, side by side: those of V8 (`v8`), a checkout of test262
-//! (`test262`), one of the Web Platform Tests (`wpt`), those of Node.js (`node`), and suites that
-//! describe themselves in a `suite.toml` ([`custom`]).
-//! `kind` is the interface that they implement, and `plan` turns any of them into
+//! A tree has one of three [layouts](Layout), which provides its build, its variants and its groups: a `plain` project,
+//! or a checkout of `v8` or of `node`. These two have suites of their own. Any layout can contain a checkout of `test262`,
+//! one of the Web Platform Tests (`wpt`), and suites that describe themselves in a `suite.toml` ([`custom`]).
+//! `kind` is the interface that these five kinds of suites implement, and `plan` turns any of them into
 //! test cases. Below the kinds, `files` finds tests on disk, [`expectations`] reads status files,
 //! [`syntax`] has the parsers, and `kit` has the options and errors.
 
@@ -34,6 +34,7 @@ mod files;
 mod kind;
 mod kit;
 mod node;
+mod plain;
 mod plan;
 pub mod syntax;
 mod test262;
@@ -43,9 +44,10 @@ mod wpt;
 pub use custom::is_google_test;
 pub use files::select::Unmatched;
 pub use kind::OwnTest;
-pub use kind::{Bound, Conventions, Missing, Scoring};
+pub use kind::{Bound, Conventions, Layout, Missing, Scoring};
 pub use kit::cause::Cause;
 pub use kit::error::{EngineError, HostError, OpenError, OwnRunnerError, ProbeError, ReadError};
+pub use kit::host_arch;
 pub use kit::options::{
     ChangedFiles, Filter, FilterFacts, FlakyTests, Framework, Listings, NodeOptions, Options,
     Shard, Shell, Warming,
@@ -55,8 +57,8 @@ pub use plan::choose::Wanted;
 pub use plan::description::Description;
 pub use plan::inputs::{Inputs, Outside, RESERVED};
 pub use plan::instance::Listed;
-pub use plan::kinds::{
-    SETTINGS_FILE, TreeFeatures, default_test_root, find_root, has_suite, suite_of_file,
+pub use plan::layout::{
+    SETTINGS_FILE, default_test_root, find_root, guide, has_suite, suite_of_file,
 };
 pub use plan::listed_tests::{ListedEntry, ListedTest, TestPart, listed_key};
 pub use plan::own_listing::OwnListing;
@@ -76,5 +78,4 @@ pub use test262::{
     submodule as test262_submodule,
 };
 pub use v8::adapted_sanitizer_options;
-pub use v8::host_arch;
 pub use wpt::{SUITE as WPT, is_root as is_wpt};

@@ -283,8 +283,8 @@ mod tests {
             engine: engine.into(),
             main_engine: engine.into(),
             suites: Vec::new(),
-            dialect: String::new(),
-            assumed: false,
+            version: None,
+            layout: flotilla_suites::Layout::V8,
         }
     }
 

@@ -11,7 +11,7 @@ use flotilla_run::request::{BUILTIN, Environment};
 use flotilla_run::tree::engines::is_loose_program;
 use flotilla_suites::expectations::{KNOWN_FAILURES, QUICKJS_ERRORS};
 use flotilla_suites::{
-    Host, SETTINGS_FILE, TreeFeatures, is_google_test, is_test262, is_wpt, test262_fetch_command,
+    Host, Layout, SETTINGS_FILE, is_google_test, is_test262, is_wpt, test262_fetch_command,
     test262_submodule,
 };
 use toml::Value;
@@ -72,14 +72,14 @@ pub fn command() -> Command {
 pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode, CommandError> {
     let InitCommand { shell, .. } = from_matches(matches);
     let root = std::env::current_dir()?;
-    let features = TreeFeatures::at(&root);
-    if let Some(guide) = features.guide
-        && !features.is_project
+    let guide = flotilla_suites::guide(&root);
+    if let Some(guide) = guide
+        && (Layout::at(&root, None) != Layout::Plain || is_test262(&root))
     {
         return Err(CommandError::NoProject(guide));
     }
     let mut project = Project::survey(&root);
-    project.has_suites = features.guide.is_some();
+    project.has_suites = guide.is_some();
     if Path::new(SETTINGS_FILE).symlink_metadata().is_ok() {
         return Err(CommandError::Exists(SETTINGS_FILE.into()));
     }

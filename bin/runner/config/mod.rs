@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use flotilla_messages::{System, with_bytes_shown};
 use flotilla_os::PathExt;
 use flotilla_run::request::{BUILTIN, RemoteUrl, expanded};
-use flotilla_suites::{SETTINGS_FILE, TreeFeatures};
+use flotilla_suites::{SETTINGS_FILE, guide};
 use serde::Deserialize;
 use serde::de::Error as _;
 use toml::{Table, Value};
@@ -240,15 +240,14 @@ fn file_layers(sources: &Sources<'_>, profile: Option<&str>) -> Result<Vec<Table
             wpt,
             ..
         } = &sources.options;
-        let has_suites = TreeFeatures::at(sources.root).guide.is_some()
-            || tree.as_ref().is_some_and(names_suites);
+        let has_suites = guide(sources.root).is_some() || tree.as_ref().is_some_and(names_suites);
         if has_suites || !gtest.is_empty() || test_root.is_some() || wpt.is_some() {
             user.settings.remove("test262");
         }
     }
     // The user's checkout of WPT would take the place of a tree's own suites.
     if let Some(user) = &mut user
-        && TreeFeatures::at(sources.root).guide.is_some()
+        && guide(sources.root).is_some()
     {
         user.settings.remove("wpt");
     }

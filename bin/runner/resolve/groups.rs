@@ -14,7 +14,7 @@ use flotilla_run::request::{
 };
 use flotilla_scheduler::ConfirmFailures;
 use flotilla_suites::expectations::{KNOWN_FAILURES, QUICKJS_ERRORS, may_be_plain_list};
-use flotilla_suites::{Filter, FlakyTests, Framework, Repeats, Shard, TreeFeatures};
+use flotilla_suites::{Filter, FlakyTests, Framework, Layout, Repeats, Shard};
 
 use super::error::ResolveError;
 use super::locate::Located;
@@ -56,7 +56,7 @@ impl Given<'_> {
 
     /// Whether the tree is a checkout of Node.js, whose own runner has further options and variables.
     pub fn is_node(&self) -> bool {
-        TreeFeatures::at(&self.located.root).takes_node_options
+        Layout::at(&self.located.root, None) == Layout::Node
     }
 
     fn subject(&self) -> Subject {

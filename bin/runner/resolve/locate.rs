@@ -12,7 +12,7 @@ use flotilla_os::PathExt;
 use flotilla_os::files::BUILD_HISTORY_DIR;
 use flotilla_run::request::Environment;
 use flotilla_run::tree::engines::{NoGoogleTest, is_loose_program};
-use flotilla_suites::{SETTINGS_FILE, TreeFeatures, find_root, is_google_test, is_test262};
+use flotilla_suites::{Layout, SETTINGS_FILE, find_root, is_google_test, is_test262};
 
 use super::error::{ForeignTree, ResolveError};
 use crate::runner::args::Args;
@@ -93,7 +93,9 @@ pub fn locate(args: &Args, environment: &Environment) -> Result<Located, Resolve
     }
     let is_named = args.tree.root.is_some() || root.is_none();
     let (root, test262) = match (root, checkout) {
-        (Some(root), Some(checkout)) if TreeFeatures::at(&root).is_project => {
+        (Some(root), Some(checkout))
+            if Layout::at(&root, None) == Layout::Plain && !is_test262(&root) =>
+        {
             (root, Some(checkout))
         }
         (Some(root), _) | (None, Some(root)) => (root, None),

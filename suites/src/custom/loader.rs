@@ -24,7 +24,7 @@ use crate::kit::error::{OpenError, ReadError};
 use crate::kit::place::Place;
 use crate::syntax::python::Problem;
 
-/// Opens directories that have a `suite.toml` as suites, in a tree of any kind.
+/// Opens directories that have a `suite.toml` as suites, in any layout.
 #[derive(Debug)]
 pub struct CustomLoader {
     /// The facts that all tests of the run share.
@@ -35,28 +35,21 @@ pub struct CustomLoader {
 
 impl CustomLoader {
     /// Creates the loader of a run.
-    ///
-    /// # Errors
-    /// A binary has the name of another one or, in a run of all tests, of another suite, which it would hide.
-    pub fn new(run: Arc<RunFacts>) -> Result<Self, OpenError> {
-        let mut binaries: Vec<BinarySuite> = Vec::new();
+    pub fn new(run: Arc<RunFacts>) -> Self {
+        let mut binaries = Vec::new();
         for path in &run.options.gtest {
             let binary = BinarySuite::new(&normalize(&run.root().join(path)));
-            if binaries.contains(&binary) {
-                continue;
+            if !binaries.contains(&binary) {
+                binaries.push(binary);
             }
-            let hides_suite =
-                run.options.tests.is_empty() && has_file(&run.test_root.join(&binary.name));
-            if hides_suite || binaries.iter().any(|other| other.name == binary.name) {
-                return Err(OpenError::Option {
-                    option: "--gtest",
-                    value: path.display().to_string(),
-                    reason: format!("another suite is called {} too", binary.name),
-                });
-            }
-            binaries.push(binary);
         }
-        Ok(Self { run, binaries })
+        Self { run, binaries }
+    }
+
+    /// Returns the names of the suites of `--gtest`.
+    pub fn binary_names(&self) -> Vec<String> {
+        let binaries = self.binaries.iter();
+        binaries.map(|binary| binary.name.clone()).collect()
     }
 
     fn binary(&self, name: &str) -> Option<&BinarySuite> {
@@ -102,13 +95,6 @@ fn files_called(tests: &ReadRoot, name: &str) -> impl Iterator<Item = String> {
 impl Loader for CustomLoader {
     fn recognizes(&self, dir: &Path, name: &str) -> bool {
         self.binary(name).is_some() || has_file(dir)
-    }
-
-    fn named_suites(&self) -> Vec<String> {
-        self.binaries
-            .iter()
-            .map(|binary| binary.name.clone())
-            .collect()
     }
 
     fn pattern(
@@ -160,16 +146,13 @@ impl Loader for CustomLoader {
         path.is_dir().then(|| Pattern::from_path(name, true))
     }
 
-    fn choose(&self, dir: PathBuf, name: &str) -> Result<Option<Candidate<'_>>, OpenError> {
-        if !self.recognizes(&dir, name) {
-            return Ok(None);
-        }
+    fn choose(&self, dir: PathBuf, name: &str) -> Result<Candidate<'_>, OpenError> {
         let binary = self.binary(name);
         let read = match binary {
             Some(binary) => binary.config(self.run.root())?,
             None => config(self.run.root(), &dir)?,
         };
-        Ok(Some(Candidate {
+        Ok(Candidate {
             name: name.to_owned(),
             dir: binary.map_or(dir, |binary| binary.dir().to_owned()),
             needs_build: read.0.needs_build(),
@@ -186,7 +169,7 @@ impl Loader for CustomLoader {
                 };
                 opening.open(read)
             }),
-        }))
+        })
     }
 }
 
@@ -215,7 +198,7 @@ pub fn is_there(file: &Path) -> bool {
 /// Inputs for opening a custom suite.
 pub struct CustomOpening<'a> {
     /// The facts that all tests of the run share.
-    pub run: &'a RunFacts,
+    pub run: &'a Arc<RunFacts>,
     /// The suite's name.
     pub name: &'a str,
     /// The suite's directory.
@@ -403,7 +386,7 @@ impl CustomOpening<'_> {
             setups,
             listed,
             has_directory: self.has_directory,
-            on_predictable_build: self.run.build.is_predictable,
+            run: Arc::clone(self.run),
             dir: self.dir.clone(),
             test_dir,
             config,

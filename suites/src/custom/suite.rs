@@ -13,8 +13,8 @@ use super::find::CustomTest;
 use super::template::{Hole, SuitePlaces, Template, Values};
 use crate::files::select::NameFilter;
 use crate::kind::{
-    Bound, EMPTY, Engine, FileError, Needs, PreparedTest, Source, SuiteKind, TestError, TestKey,
-    TestRef, VariantChoice,
+    Bound, EMPTY, Engine, FileError, Layout, Needs, PreparedTest, RunFacts, Source, SuiteInfo,
+    SuiteKind, TestError, TestKey, TestRef, VariantChoice,
 };
 use crate::kit::error::ReadError;
 use crate::kit::place::Place;
@@ -48,8 +48,8 @@ pub struct CustomSuite {
     pub setups: Vec<SetupCommand>,
     /// The variants that the tests run in.
     pub variants: VariantChoice,
-    /// True for a predictable build.
-    pub on_predictable_build: bool,
+    /// The facts that all tests of the run share.
+    pub run: Arc<RunFacts>,
     /// False for a binary that is a suite by itself.
     pub has_directory: bool,
 }
@@ -75,6 +75,29 @@ pub enum TestProgram {
 impl CustomSuite {
     fn commands(&self) -> impl Iterator<Item = &TestCommand> {
         std::iter::once(&self.command).chain(self.override_commands.iter().flatten())
+    }
+
+    fn programs(&self) -> Vec<&Program> {
+        let mut programs = Vec::new();
+        for command in self.commands() {
+            if let TestProgram::Shared(program) = &command.program
+                && !programs.contains(&program)
+            {
+                programs.push(program);
+            }
+        }
+        programs.extend(&self.engine);
+        programs
+    }
+
+    fn directories(&self) -> Vec<PathBuf> {
+        if !self.has_directory {
+            return Vec::new();
+        }
+        let mut directories = vec![self.dir.path().to_owned(), self.test_dir.path().to_owned()];
+        // Tests may be spread over the whole project.
+        directories.retain(|dir| !self.places.root().starts_with(dir));
+        directories
     }
 
     /// Returns the test with this key.
@@ -170,10 +193,25 @@ impl CustomSuite {
     }
 }
 
-/// The reason why predictable builds skip custom suites.
-const NOT_PREDICTABLE: &str = "predictable builds can only check V8's own tests";
-
 impl SuiteKind for Arc<CustomSuite> {
+    fn info(&self) -> SuiteInfo {
+        SuiteInfo {
+            variants: self.variants.clone(),
+            programs: self.programs().into_iter().cloned().collect(),
+            directories: self.directories(),
+            // No test names an input that is absent, but its outcome changes once the file appears.
+            inputs: [self.config.inputs.clone(), absent_inputs(self)].concat(),
+            has_setup: !self.setups.is_empty(),
+            keeps_lang: true,
+            looks_in_path: true,
+            omits_variant: self.run.rules.layout == Layout::Plain,
+            skipped: self.run.build.skips_other_suites(),
+            // A `suite.toml` may describe one of V8's suites anew.
+            may_lack_data: true,
+            ..SuiteInfo::default()
+        }
+    }
+
     fn tests(
         &self,
         _: &dyn Fn(&str) -> bool,
@@ -184,59 +222,6 @@ impl SuiteKind for Arc<CustomSuite> {
             visit(&test.name, TestKey(number));
         }
         Ok(())
-    }
-
-    fn variants(&self) -> &VariantChoice {
-        &self.variants
-    }
-
-    fn has_setup(&self) -> bool {
-        !self.setups.is_empty()
-    }
-
-    fn programs(&self) -> Vec<&Program> {
-        let mut programs = Vec::new();
-        for command in self.commands() {
-            if let TestProgram::Shared(program) = &command.program
-                && !programs.contains(&program)
-            {
-                programs.push(program);
-            }
-        }
-        programs.extend(&self.engine);
-        programs
-    }
-
-    fn keeps_lang(&self) -> bool {
-        true
-    }
-
-    fn looks_in_path(&self) -> bool {
-        true
-    }
-
-    fn skipped_on_build(&self) -> Option<&'static str> {
-        self.on_predictable_build.then_some(NOT_PREDICTABLE)
-    }
-
-    /// Returns true: a `suite.toml` may describe one of V8's suites anew.
-    fn may_lack_data(&self) -> bool {
-        true
-    }
-
-    fn directories(&self) -> Vec<PathBuf> {
-        if !self.has_directory {
-            return Vec::new();
-        }
-        let mut directories = vec![self.dir.path().to_owned(), self.test_dir.path().to_owned()];
-        // Tests may be spread over the whole project.
-        directories.retain(|dir| !self.places.root().starts_with(dir));
-        directories
-    }
-
-    fn declared_inputs(&self) -> Vec<PathBuf> {
-        // No test names an input that is absent, but its outcome changes once the file appears.
-        [self.config.inputs.clone(), absent_inputs(self)].concat()
     }
 
     fn source(&self, test: TestRef<'_>) -> Source {

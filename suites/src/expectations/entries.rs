@@ -168,8 +168,8 @@ pub struct EntryFile {
     pub path: PathBuf,
     /// How its names are interpreted.
     pub naming: Naming,
-    /// True if the tree is a checkout of test262, where no name can be about another suite.
-    pub in_test262: bool,
+    /// The first parts of the names in the project's checkout of test262; empty if it has none.
+    pub test262_dirs: Vec<String>,
     /// True if it is a plain list.
     pub plain: bool,
     /// True if it is in the format of an engine's own runner.
@@ -218,7 +218,7 @@ impl EntryFile {
         Self {
             path: path.into(),
             naming,
-            in_test262: false,
+            test262_dirs: Vec::new(),
             plain: false,
             is_imported: false,
             literal: false,
@@ -358,7 +358,7 @@ impl EntryFile {
                 .unwrap_or(&entry.text)
                 .strip_prefix(suite)?
                 .strip_prefix('/'),
-            Naming::Across => within(suite, &entry.text, self.in_test262),
+            Naming::Across => within(suite, &entry.text, &self.test262_dirs),
         }
     }
 }
@@ -378,7 +378,7 @@ pub fn matches_nothing(file: &Path, line: usize, text: &str, condition: &str) ->
 
 /// The suite whose test names are often written without the suite, as paths in its own repository.
 const TEST262: &str = "test262";
-/// The directories of test262's own tests. In a tree of several suites, they show that a name is about test262.
+/// The directories of test262's own tests. They show that a name is about test262.
 pub(super) const TEST262_DIRS: [&str; 8] = [
     "annexB",
     "built-ins",
@@ -393,14 +393,16 @@ pub(super) const TEST262_DIRS: [&str; 8] = [
 /// Returns a name within a suite. Accepts `SUITE/NAME`, and `test/SUITE/NAME` as a shell completes it in a V8 tree. For
 /// test262, also accepts the forms that other runners use for its files: `test262/test/NAME`, `test/NAME` and `NAME`.
 /// The suite alone is the empty name, which stands for all of its tests.
-fn within<'a>(suite: &str, text: &'a str, is_only_suite: bool) -> Option<&'a str> {
+fn within<'a>(suite: &str, text: &'a str, test262_dirs: &[String]) -> Option<&'a str> {
     let text = text.strip_prefix("./").unwrap_or(text);
     let below = |text: &'a str| match text.strip_prefix(suite)? {
         "" => Some(""),
         rest => rest.strip_prefix('/'),
     };
     let in_test262 = |rest: &&str| {
-        is_only_suite || TEST262_DIRS.contains(&rest.split('/').next().unwrap_or_default())
+        let first = rest.split('/').next().unwrap_or_default();
+        let is_match = |dir: &String| dir == first || first.contains('*');
+        TEST262_DIRS.contains(&first) || test262_dirs.iter().any(is_match)
     };
     if let Some(rest) = below(text) {
         return match rest.strip_prefix("test/") {

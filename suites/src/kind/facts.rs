@@ -1,4 +1,4 @@
-//! The facts that all tests of a run share, in terms that hold for every kind of tree.
+//! The facts that all tests of a run share, in terms that hold for every layout.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,18 @@ pub const DEFAULT: &str = "default";
 /// Names with lists of strings, in source order.
 pub type Lists = Vec<(String, Vec<String>)>;
 
-/// The facts that all tests of a run share. The [kind of the tree](super::TreeKind) works them out.
+/// The layout of a tree, which provides its build, its variants and its groups of suites.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Layout {
+    /// Any project that is neither of the other two.
+    Plain,
+    /// A checkout of V8, or a directory of suites in V8's format.
+    V8,
+    /// A checkout of Node.js, or a copy of its tests.
+    Node,
+}
+
+/// The facts that all tests of a run share. The [`Layout`] works them out.
 #[derive(Debug)]
 pub struct RunFacts {
     /// The options that the tree was opened with.
@@ -29,7 +40,7 @@ pub struct RunFacts {
     /// The words before every command (`--command-prefix`).
     pub prefix: Vec<String>,
     /// The version whose rules apply, for the user: `V8 9.2`, `Node.js 18.20`.
-    pub version: String,
+    pub version: Option<String>,
     /// The rules by which the tree's own runner plans a run.
     pub rules: TreeRules,
     /// The build under test.
@@ -49,12 +60,7 @@ impl RunFacts {
     ///
     /// # Errors
     /// `--command-prefix` has an open quote.
-    pub fn new(
-        mut options: Options,
-        version: String,
-        rules: TreeRules,
-        build: Build,
-    ) -> Result<Self, OpenError> {
+    pub fn new(mut options: Options, rules: TreeRules, build: Build) -> Result<Self, OpenError> {
         if options.shard.is_some() && rules.sharding != Sharding::Hash {
             // Where tests are dealt in turn, a test's shard depends on all others.
             options.recalled.clear();
@@ -63,7 +69,7 @@ impl RunFacts {
             test_root: options.test_root(),
             prefix: split_option("--command-prefix", &options.command_prefix)?,
             options,
-            version,
+            version: None,
             rules,
             build,
             variants: Variants::only_default(),
@@ -165,6 +171,8 @@ pub fn program_at(root: &Path, path: &Path) -> Program {
 /// The rules by which a tree's own runner plans a run.
 #[derive(Clone, Copy, Debug)]
 pub struct TreeRules {
+    /// The layout.
+    pub layout: Layout,
     /// The name of the program that `--shell` stands in for.
     pub shell: &'static str,
     /// The time limit in seconds before all factors, unless `--timeout` sets it.
@@ -193,16 +201,15 @@ pub struct TreeRules {
     pub has_product: bool,
     /// Whether the tree is newer than the known versions. What is not understood in it makes results doubtful.
     pub is_newer: bool,
-    /// Whether nothing in the tree states a version, so that these rules are assumed.
-    pub is_assumed: bool,
     /// How the tree's own runner conducts a run.
     pub conventions: Conventions,
 }
 
 impl TreeRules {
     /// Returns the rules of a tree without peculiarities.
-    pub fn new(shell: &'static str, timeout: f64) -> Self {
+    pub fn new(layout: Layout, shell: &'static str, timeout: f64) -> Self {
         Self {
+            layout,
             shell,
             timeout,
             slow_factor: 4.0,
@@ -217,8 +224,7 @@ impl TreeRules {
             has_runner: false,
             has_product: false,
             is_newer: false,
-            is_assumed: false,
-            conventions: Conventions::empty(),
+            conventions: Conventions::PASSES_SEED,
         }
     }
 }
@@ -267,6 +273,14 @@ pub struct Build {
     pub runs_default_only: bool,
 }
 
+impl Build {
+    /// Returns why the build runs none but its checkout's own suites, if so.
+    pub fn skips_other_suites(&self) -> Option<&'static str> {
+        let reason = "predictable builds can only check V8's own tests";
+        self.is_predictable.then_some(reason)
+    }
+}
+
 /// The mode of a build.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
@@ -285,6 +299,15 @@ pub enum Mode {
 }
 
 impl Mode {
+    /// Returns the error for a value of `--mode` other than `debug` and `release`.
+    pub fn unknown(mode: &str) -> OpenError {
+        OpenError::Option {
+            option: "--mode",
+            value: mode.into(),
+            reason: "expected debug or release".into(),
+        }
+    }
+
     /// Returns the name of the mode.
     pub fn label(self) -> &'static str {
         match self {
@@ -316,6 +339,8 @@ pub struct Variants {
     pub fast: Vec<Variant>,
     /// The names that stand for several variants.
     pub aliases: Lists,
+    /// A variant that stands for an alias if it is the only name in a list, and that alias.
+    pub sole_alias: Option<(&'static str, &'static str)>,
     /// The file that defines the variants, relative to the root; empty if they are built in.
     pub file: &'static str,
     /// Why the tree may have further variants.
@@ -359,9 +384,10 @@ impl Variants {
         }
         let list = match list {
             None | Some("") => "dev",
-            // As the only name, this variant stands for all of `exhaustive`.
-            Some("infra_staging") => "exhaustive",
-            Some(list) => list,
+            Some(list) => match self.sole_alias {
+                Some((name, meaning)) if name == list => meaning,
+                _ => list,
+            },
         };
         let mut wanted: Vec<&str> = Vec::new();
         for name in list.split(',').map(str::trim) {

@@ -1,22 +1,20 @@
-//! The interface that every kind of tree and suite implements.
+//! The interface that every kind of suite implements.
 //!
-//! A run meets a kind in four steps. A [`TreeKind`] reads the tree and works out the [`RunFacts`].
-//! As a [`Loader`], it recognises the directories of its suites and opens them. Each open suite is
-//! a [`SuiteKind`], which names its tests. A test whose source was read is a [`PreparedTest`],
-//! which makes the test case of each of its instances.
+//! A run meets a kind in three steps, after the tree's [`Layout`] has provided the [`RunFacts`]. A [`Loader`] recognizes
+//! the suites of its kind and opens them. Each open suite is a [`SuiteKind`], which names its tests. A test whose source
+//! was read is a [`PreparedTest`], which makes the test case of each of its instances.
 //!
-//! To add a kind, implement these traits in a new folder and name it in `plan::kinds`. Many suites
-//! need no new kind: a `suite.toml` can describe them.
+//! To add a kind, implement these traits in a new folder and add its loader in `plan::project`. Many suites need no new
+//! kind: a `suite.toml` can describe them.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::{fmt, fs};
 
 use crate::expectations::{EntryFile, Reading, StatusFile};
 use crate::files::python::PythonScript;
 use crate::files::select::{Pattern, Selector};
-use crate::kit::error::{OpenError, OwnRunnerError};
+use crate::kit::error::OpenError;
 use crate::kit::place::Place;
 
 mod facts;
@@ -24,13 +22,14 @@ mod own_test;
 mod suite;
 
 pub use facts::{
-    Build, Conventions, DEFAULT, Lists, Mode, RunFacts, TreeRules, Variant, Variants, program_at,
+    Build, Conventions, DEFAULT, Layout, Lists, Mode, RunFacts, TreeRules, Variant, Variants,
+    program_at,
 };
 pub use own_test::{OwnTest, portable_arg};
 pub use suite::{
     Bound, CaseContext, EMPTY, Engine, FileError, Needs, OwnFlags, PreparedTest, Scoring,
-    SkippedByHost, Source, Strictness, SuiteKind, TERM_GRACE, TestError, TestFlags, TestKey,
-    TestRef, VariantChoice,
+    SkippedByHost, Source, Strictness, SuiteInfo, SuiteKind, TERM_GRACE, TestError, TestFile,
+    TestFlags, TestKey, TestRef, VariantChoice,
 };
 
 /// Recognises the suites of one kind by their directories, and prepares them for opening.
@@ -38,45 +37,15 @@ pub trait Loader: fmt::Debug + Send + Sync {
     /// Returns whether the directory `dir`, whose suite is called `name`, is a suite of this kind.
     fn recognizes(&self, dir: &Path, name: &str) -> bool;
 
-    /// Returns the suites that options name. They need no directory among the others.
-    fn named_suites(&self) -> Vec<String> {
-        Vec::new()
-    }
-
     /// Returns the pattern for the tests that a typed path in such a suite's directory selects, or `None` if it selects
     /// none.
     fn pattern(&self, dir: &Path, name: &str, typed: Typed<'_>) -> Option<Pattern>;
 
-    /// Returns what must be known about a suite before it is opened, or `None` if the directory is not a suite of this
-    /// kind.
+    /// Returns what must be known about a suite of this kind before it is opened.
     ///
     /// # Errors
     /// An error in the files that describe the suite.
-    fn choose(&self, dir: PathBuf, name: &str) -> Result<Option<Candidate<'_>>, OpenError>;
-}
-
-/// A tree of some kind, read for one run. It loads the suites that are native to it.
-pub trait TreeKind: Loader {
-    /// Returns the facts that all tests of the run share.
-    fn facts(&self) -> &Arc<RunFacts>;
-
-    /// Returns warnings about the tree, its build, and options that have no effect in it.
-    fn warnings(&self) -> Vec<String> {
-        Vec::new()
-    }
-
-    /// Returns what was not understood in a tree that is newer than the known versions.
-    ///
-    /// # Errors
-    /// The build does not fit the tree, so that no test can be planned.
-    fn doubts(&self) -> Result<Vec<String>, OpenError> {
-        Ok(Vec::new())
-    }
-
-    /// Returns the suite's name if the whole tree is one suite. The suite's directory is then the root.
-    fn only_suite(&self) -> Option<&'static str> {
-        None
-    }
+    fn choose(&self, dir: PathBuf, name: &str) -> Result<Candidate<'_>, OpenError>;
 
     /// Returns the selectors for one of TESTS that has a form of this kind's own. `suites` are those of the tree.
     fn selectors(&self, _text: &str, _suites: &[String]) -> Option<Vec<Selector>> {
@@ -95,33 +64,6 @@ pub trait TreeKind: Loader {
     fn nearest(&self, _word: &str, _suites: &[String]) -> Option<String> {
         None
     }
-
-    /// Returns why a suite that the tree lists in the group `default` is not in it for this build.
-    fn why_not_by_default(&self, _suite: &str) -> Option<&'static str> {
-        None
-    }
-
-    /// Returns why the engine refuses these flags in this variant, if it does. The test is then expected to fail.
-    fn contradiction(&self, _variant: Option<&str>, _flags: TestFlags<'_>) -> Option<String> {
-        None
-    }
-
-    /// Returns the question that makes the tree's own runner list the selected tests.
-    ///
-    /// # Errors
-    /// The tree has no runner that can be asked.
-    fn query(&self, _selectors: &[Selector]) -> Result<RunnerQuery, OwnRunnerError> {
-        Err(OwnRunnerError::Missing)
-    }
-
-    /// Returns the question whose answer takes the place of our own reading, for the suites of these selectors. The
-    /// runner lists at least the selected tests, and leaves shards and filters to the planner.
-    ///
-    /// # Errors
-    /// Why the runner cannot answer in this run, in words for users.
-    fn question(&self, _selectors: &[&Selector]) -> Result<RunnerQuery, &'static str> {
-        Err("the tree has no runner")
-    }
 }
 
 /// Returns whether `is_suite` holds for any entry of the directory `suites`. It gets the entry's path and name.
@@ -135,8 +77,7 @@ pub fn any_suite(suites: &Path, is_suite: impl Fn(&Path, &str) -> bool) -> bool 
 pub struct Typed<'a> {
     /// The path.
     pub path: &'a Path,
-    /// The path relative to the suite's directory; empty for the directory itself. In a tree that is one suite, the
-    /// text as typed.
+    /// The path relative to the suite's directory; empty for the directory itself.
     pub inside: &'a str,
     /// True if the text has the form of a printed name, `suite/name`. A test of that name then wins over a file or a
     /// directory with that path; otherwise they win.

@@ -20,6 +20,9 @@ use crate::kit::error::ReadError;
 ///
 /// Several threads call its methods.
 pub trait SuiteKind: fmt::Debug + Send + Sync {
+    /// Returns what holds for all tests. It is called once.
+    fn info(&self) -> SuiteInfo;
+
     /// Calls `visit` with the name and the key of each test, in the order in which tests start. A directory (`a/b/`)
     /// for which `enter` returns false contains no requested test and need not be walked. Messages for the user are
     /// added to `warnings`.
@@ -33,110 +36,22 @@ pub trait SuiteKind: fmt::Debug + Send + Sync {
         warnings: &mut Vec<String>,
     ) -> Result<(), ReadError>;
 
-    /// Returns the choice of variants that the tests run in.
-    fn variants(&self) -> &VariantChoice {
-        VariantChoice::ALL
-    }
-
-    /// Returns the programs that the tests run. The one that most tests run comes first.
-    fn programs(&self) -> Vec<&Program>;
-
-    /// Returns whether any test has a setup command.
-    fn has_setup(&self) -> bool {
-        false
-    }
-
-    /// Returns whether a test runs `program`, one of [`Self::programs`].
+    /// Returns whether a test runs `program`, one of [`SuiteInfo::programs`].
     fn runs(&self, _test: TestKey, _program: &Program) -> bool {
         true
     }
 
-    /// True if the tests are [serial](TestCase::serial).
-    fn is_serial(&self) -> bool {
-        false
-    }
-
-    /// Returns what tells a test from an earlier one of the same name, if there is one.
-    fn detail(&self, _test: TestKey) -> Option<&'static str> {
-        None
-    }
-
     /// Returns the file of a test, in a suite where files that differ only in their extension are tests of one name.
-    fn file(&self, _test: TestKey) -> Option<&str> {
+    fn file(&self, _test: TestKey) -> Option<TestFile<'_>> {
         None
     }
 
-    /// True if another test has the same name.
-    fn has_twin(&self, _test: TestKey) -> bool {
-        false
-    }
-
-    /// True if the tests get the caller's LANG. V8's runner sets it to `en_US.UTF-8` (V8 9.2 `base_runner.py`).
-    fn keeps_lang(&self) -> bool {
-        false
-    }
-
-    /// True if programs without a directory are searched for in PATH.
-    fn looks_in_path(&self) -> bool {
-        false
-    }
-
-    /// Returns the reason why none of the tests run on this build, if so; they are then listed as skipped.
-    fn skipped_on_build(&self) -> Option<&'static str> {
-        None
-    }
-
-    /// True if a predictable build can compare the allocations of any of the tests. If not, the tests are not listed on
-    /// such a build.
-    fn is_predictable(&self) -> bool {
-        true
-    }
-
-    /// True if the words in a test's source tell it from other tests, so that they can be matched with a change.
-    fn has_distinctive_sources(&self) -> bool {
-        true
-    }
-
-    /// True if the tests' sources determine which instances the tests have, and whether they are skipped.
-    fn sources_choose(&self) -> bool {
-        false
-    }
-
-    /// Is told that all these tests are about to be listed, if their sources choose.
+    /// Reads the sources of these tests in advance, since all of them are about to be listed.
     fn read_ahead(&self, _names: &[&str]) {}
-
-    /// True if many unexpected outcomes end a run by default. False for suites of which no engine passes all tests: the
-    /// number that it passes is then the result.
-    fn limits_failures(&self) -> bool {
-        true
-    }
-
-    /// True if the suite may need data that V8's `DEPS` fetches and a checkout alone lacks.
-    fn may_lack_data(&self) -> bool {
-        false
-    }
-
-    /// Returns how the tests' [`Labels`] are summed up, if they have any.
-    fn scoring(&self) -> Option<Scoring> {
-        None
-    }
-
-    /// Returns the tests that the engine must get right on each machine before its verdicts count.
-    fn trials(&self) -> Vec<Trial> {
-        Vec::new()
-    }
 
     /// Returns why the file of this name is not among the tests, if there is such a file.
     fn unlisted(&self, _name: &str) -> Option<Cause> {
         None
-    }
-
-    /// Returns the absolute paths of the directories that have only tests and their harness, and nothing of the engine.
-    fn directories(&self) -> Vec<PathBuf>;
-
-    /// Returns the further files and directories that the suite says its tests need, relative to the root.
-    fn declared_inputs(&self) -> Vec<PathBuf> {
-        Vec::new()
     }
 
     /// Returns a test's source.
@@ -166,6 +81,58 @@ pub trait SuiteKind: fmt::Debug + Send + Sync {
     /// # Errors
     /// The reason why the tests can run only on this machine.
     fn needs(&self, suite: &str, filter: &NameFilter) -> Result<Needs, Bound>;
+}
+
+/// What holds for all tests of a suite.
+#[derive(Clone, Debug, Default)]
+pub struct SuiteInfo {
+    /// The variants that the tests run in.
+    pub variants: VariantChoice,
+    /// The programs that the tests run. The one that most tests run comes first.
+    pub programs: Vec<Program>,
+    /// The absolute paths of the directories that have only tests and their harness, and nothing of the engine.
+    pub directories: Vec<PathBuf>,
+    /// The further files and directories that the suite says its tests need, relative to the root.
+    pub inputs: Vec<PathBuf>,
+    /// The tests that the engine must get right on each machine before its verdicts count.
+    pub trials: Vec<Trial>,
+    /// How the tests' [`Labels`] are summed up, if they have any.
+    pub scoring: Option<Scoring>,
+    /// Why none of the tests run on this build, if so. They are then listed as skipped.
+    pub skipped: Option<&'static str>,
+    /// Whether any test has a setup command.
+    pub has_setup: bool,
+    /// Whether the tests are [serial](TestCase::serial).
+    pub is_serial: bool,
+    /// Whether the tests get the caller's LANG. V8's runner sets it to `en_US.UTF-8` (V8 9.2 `base_runner.py`).
+    pub keeps_lang: bool,
+    /// Whether programs without a directory are searched for in PATH.
+    pub looks_in_path: bool,
+    /// Whether the tests are printed without their variant.
+    pub omits_variant: bool,
+    /// Whether a predictable build can compare the allocations of none of the tests. It does not list them then.
+    pub is_unpredictable: bool,
+    /// Whether the words in a test's source fail to tell it from other tests, so that they are not matched with a change.
+    pub has_similar_sources: bool,
+    /// Whether the tests' sources determine which instances the tests have, and whether they are skipped.
+    pub sources_choose: bool,
+    /// Whether a run goes on after many unexpected outcomes by default, because no engine passes all tests.
+    pub allows_many_failures: bool,
+    /// Whether the suite may need data that V8's `DEPS` fetches and a checkout alone lacks.
+    pub may_lack_data: bool,
+    /// Whether the tree's own runner may list an instance twice.
+    pub is_listed_twice: bool,
+}
+
+/// The file of a test whose name does not tell it.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct TestFile<'a> {
+    /// The path, relative to the suite's directory.
+    pub path: &'a str,
+    /// What tells the test from an earlier one of the same name, if there is one.
+    pub detail: Option<&'static str>,
+    /// Whether another test has the same name.
+    pub has_twin: bool,
 }
 
 /// A test whose source was read.
@@ -319,15 +286,6 @@ pub struct VariantChoice {
     pub fast: bool,
     /// A variant in which the tests run even if it is not selected, as an index into the run's variants.
     pub also: Option<usize>,
-}
-
-impl VariantChoice {
-    /// All selected variants.
-    pub const ALL: &Self = &Self {
-        only: Vec::new(),
-        fast: false,
-        also: None,
-    };
 }
 
 /// How the [`Labels`] of a suite's tests are summed up into a score of conformance.

@@ -12,7 +12,9 @@ use super::checkout::NodeCheckout;
 use super::testcfg::{NodeTest, SuiteClass, Testcfg};
 use crate::files::select::NameFilter;
 use crate::kind::{Bound, CaseContext, Engine, Needs, OwnTest, TestKey};
-use crate::kind::{FileError, PreparedTest, Scoring, Source, SuiteKind, TestError, TestRef};
+use crate::kind::{
+    FileError, PreparedTest, Scoring, Source, SuiteInfo, SuiteKind, TestError, TestFile, TestRef,
+};
 use crate::kit::error::ReadError;
 use crate::kit::place::Place;
 
@@ -136,6 +138,37 @@ fn has_room_for_copies(NodeCheckout { run, program, .. }: &NodeCheckout) -> Opti
 }
 
 impl SuiteKind for Arc<NodeSuite> {
+    fn info(&self) -> SuiteInfo {
+        let options = &self.checkout.run.options.node;
+        // Node 18 `test/pseudo-tty/testcfg.py` lists no tests on Windows.
+        let lacks_terminal =
+            System::HOST == System::Windows && self.config.class == SuiteClass::Terminal;
+        SuiteInfo {
+            programs: vec![self.checkout.program.clone()],
+            directories: vec![self.dir.path().to_owned()],
+            is_serial: self.serial,
+            keeps_lang: true,
+            skipped: lacks_terminal.then_some("Windows has no pseudo-terminals for tests"),
+            sources_choose: self.checkout.runtime.lacks_anything()
+                || !options.skip_tests.is_empty(),
+            // Node's runner has no limit, and other runtimes fail many of these tests.
+            allows_many_failures: true,
+            scoring: options.by_module.then_some(Scoring::ByModule),
+            ..SuiteInfo::default()
+        }
+    }
+
+    fn file(&self, key: TestKey) -> Option<TestFile<'_>> {
+        let test = self.test(key)?;
+        // The module follows the script of its name.
+        let next = self.test(TestKey(key.0.saturating_add(1)));
+        Some(TestFile {
+            path: &test.file,
+            detail: test.is_twin.then_some("mjs"),
+            has_twin: test.is_twin || next.is_some_and(|next| next.is_twin),
+        })
+    }
+
     fn tests(
         &self,
         _: &dyn Fn(&str) -> bool,
@@ -146,61 +179,6 @@ impl SuiteKind for Arc<NodeSuite> {
             visit(test.name(), TestKey(number));
         }
         Ok(())
-    }
-
-    fn programs(&self) -> Vec<&Program> {
-        vec![&self.checkout.program]
-    }
-
-    fn is_serial(&self) -> bool {
-        self.serial
-    }
-
-    fn detail(&self, test: TestKey) -> Option<&'static str> {
-        self.test(test).filter(|test| test.is_twin).map(|_| "mjs")
-    }
-
-    fn file(&self, test: TestKey) -> Option<&str> {
-        self.test(test).map(|test| test.file.as_str())
-    }
-
-    fn has_twin(&self, test: TestKey) -> bool {
-        // The module follows the script of its name.
-        self.detail(test).is_some() || self.detail(TestKey(test.0.saturating_add(1))).is_some()
-    }
-
-    fn keeps_lang(&self) -> bool {
-        true
-    }
-
-    /// Node 18 `test/pseudo-tty/testcfg.py` lists no tests on Windows.
-    fn skipped_on_build(&self) -> Option<&'static str> {
-        let lacks_terminal =
-            System::HOST == System::Windows && self.config.class == SuiteClass::Terminal;
-        lacks_terminal.then_some("Windows has no pseudo-terminals for tests")
-    }
-
-    fn sources_choose(&self) -> bool {
-        self.checkout.runtime.lacks_anything()
-            || !self.checkout.run.options.node.skip_tests.is_empty()
-    }
-
-    /// Returns false: Node's runner has no such limit, and other runtimes fail many of these tests.
-    fn limits_failures(&self) -> bool {
-        false
-    }
-
-    fn scoring(&self) -> Option<Scoring> {
-        self.checkout
-            .run
-            .options
-            .node
-            .by_module
-            .then_some(Scoring::ByModule)
-    }
-
-    fn directories(&self) -> Vec<PathBuf> {
-        vec![self.dir.path().to_owned()]
     }
 
     fn source(&self, test: TestRef<'_>) -> Source {

@@ -1,4 +1,4 @@
-//! A Node.js checkout as a kind of tree: recognises it, finds its version and its binary, and opens
+//! The layout of a checkout of Node.js: recognises it, finds its version and its binary, and opens
 //! its suites.
 
 use std::path::{Path, PathBuf};
@@ -18,17 +18,18 @@ use super::{own_listing, select};
 use crate::expectations::Vocabulary;
 use crate::files::select::{Pattern, Selector};
 use crate::kind::{
-    Candidate, DEFAULT, Loader, Opened, Opening, RunFacts, RunnerQuery, TreeKind, TreeRules, Typed,
-    UnknownCode,
+    Candidate, Conventions, DEFAULT, Layout, Loader, Opened, Opening, RunFacts, RunnerQuery,
+    TreeRules, Typed, UnknownCode,
 };
-use crate::kit::error::{OpenError, OwnRunnerError};
+use crate::kit::error::OpenError;
 use crate::kit::options::{Options, Sharding};
-use crate::v8::foreign_build;
+use crate::plain;
 
 /// A Node.js checkout. Its suites are the directories that have a `testcfg.py`.
 #[derive(Debug)]
 pub struct NodeTree {
-    run: Arc<RunFacts>,
+    /// The facts that all layouts have.
+    pub run: Arc<RunFacts>,
     /// The file of the tree's own runner that differs from those of the known versions, if any does.
     unknown_runner: Option<&'static str>,
     /// Opened with the first suite.
@@ -142,20 +143,25 @@ impl NodeTree {
             ..Opened::default()
         })
     }
+
+    /// Returns the question that makes `tools/test.py` list the selected tests.
+    pub fn query(&self) -> RunnerQuery {
+        own_listing::query(&self.run)
+    }
+
+    /// Returns the question whose answer takes the place of our own reading of some suites.
+    pub fn question(&self, selectors: &[&Selector]) -> Result<RunnerQuery, &'static str> {
+        if !own_listing::is_built(&self.run) {
+            return Err("that takes a binary of Node");
+        }
+        if self.checkout.get().is_some_and(|it| !it.runtime.is_node) {
+            return Err("it knows no runtime but Node");
+        }
+        Ok(own_listing::question(&self.run, selectors))
+    }
 }
 
-impl TreeKind for NodeTree {
-    fn facts(&self) -> &Arc<RunFacts> {
-        &self.run
-    }
-
-    fn warnings(&self) -> Vec<String> {
-        if self.run.options.features.is_empty() {
-            return Vec::new();
-        }
-        vec!["--features is ignored: it applies only to a checkout of test262".into()]
-    }
-
+impl Loader for NodeTree {
     fn selectors(&self, text: &str, suites: &[String]) -> Option<Vec<Selector>> {
         select::selectors(text, &self.test_root(), suites, &|suite| {
             self.is_asked(suite)
@@ -170,22 +176,6 @@ impl TreeKind for NodeTree {
         select::suggestion(word, &self.test_root(), suites)
     }
 
-    fn query(&self, _: &[Selector]) -> Result<RunnerQuery, OwnRunnerError> {
-        Ok(own_listing::query(&self.run))
-    }
-
-    fn question(&self, selectors: &[&Selector]) -> Result<RunnerQuery, &'static str> {
-        if !own_listing::is_built(&self.run) {
-            return Err("that takes a binary of Node");
-        }
-        if self.checkout.get().is_some_and(|it| !it.runtime.is_node) {
-            return Err("it knows no runtime but Node");
-        }
-        Ok(own_listing::question(&self.run, selectors))
-    }
-}
-
-impl Loader for NodeTree {
     fn recognizes(&self, dir: &Path, _: &str) -> bool {
         is_suite(dir)
     }
@@ -203,14 +193,14 @@ impl Loader for NodeTree {
         path.is_dir().then(|| Pattern::from_path(inside, true))
     }
 
-    fn choose(&self, dir: PathBuf, name: &str) -> Result<Option<Candidate<'_>>, OpenError> {
-        Ok(self.recognizes(&dir, name).then(|| Candidate {
+    fn choose(&self, dir: PathBuf, name: &str) -> Result<Candidate<'_>, OpenError> {
+        Ok(Candidate {
             name: name.to_owned(),
             dir,
             needs_build: false,
             also: None,
             open: Box::new(|opening| self.open(opening)),
-        }))
+        })
     }
 }
 
@@ -357,11 +347,9 @@ pub fn facts(options: Options) -> Result<RunFacts, OpenError> {
         Some(built) if options.uses_own_engine() => Some(built),
         _ => dirs.first(),
     };
-    let mut build = foreign_build(&Options {
-        arch: arch(&options).map(String::from),
-        mode: chosen.map(|(_, mode)| (*mode).to_owned()),
-        ..options.clone()
-    })?;
+    let mut build = plain::build(&options, arch(&options), chosen.map(|(_, mode)| *mode))?;
+    // Time limits follow the rules of Node's runner.
+    build.timeout_factor = 1.0;
     // A build keeps the history and the records of all runs in the tree, also of those on another runtime.
     let dir = if options.uses_own_engine() {
         chosen
@@ -379,12 +367,14 @@ pub fn facts(options: Options) -> Result<RunFacts, OpenError> {
         vocabulary: Vocabulary::Classic,
         crashes: CrashRule::V8,
         sharding: Sharding::Files,
+        conventions: Conventions::empty(),
         has_product: release.is_some(),
-        ..TreeRules::new(NODE, TIMEOUT)
+        ..TreeRules::new(Layout::Node, NODE, TIMEOUT)
     };
     Ok(RunFacts {
         groups: vec![(DEFAULT.into(), by_default)],
-        ..RunFacts::new(options, release.unwrap_or("Node.js".into()), rules, build)?
+        version: release.or(Some("Node.js".into())),
+        ..RunFacts::new(options, rules, build)?
     })
 }
 

@@ -9,10 +9,11 @@ use std::path::Path;
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
 
 use super::instance::InstanceKey;
+use super::layout::Checkout;
 use super::tree::Suite;
 use crate::files::python;
 use crate::files::select::Selector;
-use crate::kind::{OwnTest, RunFacts, RunnerQuery, TestKey, TreeKind};
+use crate::kind::{OwnTest, RunFacts, RunnerQuery, TestKey};
 use crate::kit::error::ListError;
 use crate::kit::map_in_parallel;
 
@@ -116,12 +117,12 @@ impl Answer {
 
 /// Whether the test with this key is the second of two twins, and has the file of the runner's test.
 fn is_twin_with(suite: &Suite, key: TestKey, own: &OwnTest) -> bool {
-    let files = own.file.as_deref().zip(suite.kind.file(key));
-    suite.kind.detail(key).is_some()
-        && files.is_some_and(|(its, ours)| its.ends_with(Path::new(ours)))
+    let ours = suite.file(key);
+    let has_file = |its: &Path| its.ends_with(ours.path);
+    ours.detail.is_some() && own.file.as_deref().is_some_and(has_file)
 }
 
-/// Whether V8's runner has always listed this test twice: test262 has two phases and two directories, other tests have
+/// Whether V8's runner has always listed this test twice: some suites are listed twice, some tests have
 /// a `.js` and a `.mjs` file, and a template may repeat a name. `keys` are those of our own reading.
 fn is_known_to_repeat(suite: &Suite, keys: &[TestKey], own: &OwnTest) -> bool {
     let has = |extension| {
@@ -129,14 +130,14 @@ fn is_known_to_repeat(suite: &Suite, keys: &[TestKey], own: &OwnTest) -> bool {
             .as_ref()
             .is_some_and(|it| it.with_extension(extension).is_file())
     };
-    let has_twins = keys.iter().any(|key| suite.kind.has_twin(*key));
-    suite.name == "test262" || !has_twins && (keys.len() > 1 || has("js") && has("mjs"))
+    let has_twins = keys.iter().any(|key| suite.file(*key).has_twin);
+    suite.info.is_listed_twice || !has_twins && (keys.len() > 1 || has("js") && has("mjs"))
 }
 
 /// What it takes to ask the runner.
 pub struct Inquiry<'a> {
     pub run: &'a RunFacts,
-    pub tree: &'a dyn TreeKind,
+    pub checkout: &'a Checkout,
     pub selectors: &'a [Selector],
     /// The names of the run's variants.
     pub variants: &'a [&'a str],
@@ -179,7 +180,7 @@ impl Inquiry<'_> {
     ) -> Result<(&'static str, BTreeMap<String, Vec<OwnTest>>), AnswerError> {
         let is_asked = |selector: &&Selector| suites.iter().any(|it| it.name == selector.suite);
         let selectors: Vec<_> = self.selectors.iter().filter(is_asked).collect();
-        let question = self.tree.question(&selectors);
+        let question = self.checkout.question(&selectors);
         let RunnerQuery {
             runner,
             script,

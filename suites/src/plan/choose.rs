@@ -10,11 +10,12 @@ use flotilla_messages::nearest::nearest;
 use flotilla_messages::with_bytes_shown;
 use flotilla_os::PathExt;
 
-use super::kinds::{Kinds, SUITE_FILE};
+use super::layout::SUITE_FILE;
 use super::narrow::Exclusion;
 use super::paths::Places;
+use super::project::Project;
 use crate::files::select::{NameFilter, Origin, Pattern, Selector};
-use crate::kind::{Candidate, DEFAULT, Loader, RunFacts, Typed, any_suite};
+use crate::kind::{Candidate, DEFAULT, RunFacts, any_suite};
 use crate::kit::error::OpenError;
 use crate::kit::options::Options;
 use crate::kit::owned;
@@ -48,8 +49,8 @@ pub struct SelectionContext<'a> {
     pub run: &'a RunFacts,
     /// The directory that contains the suites.
     pub test_root: &'a Path,
-    /// The kinds of suites.
-    pub kinds: &'a Kinds,
+    /// The project.
+    pub project: &'a Project,
 }
 
 /// Suites that groups name and that are left out.
@@ -63,12 +64,12 @@ struct LeftOut {
 
 impl<'a> SelectionContext<'a> {
     /// Returns the context for a tree.
-    pub fn new(kinds: &'a Kinds) -> Self {
-        let run = kinds.run();
+    pub fn new(project: &'a Project) -> Self {
+        let run = &project.run;
         Self {
             run,
             test_root: &run.test_root,
-            kinds,
+            project,
         }
     }
 
@@ -77,22 +78,6 @@ impl<'a> SelectionContext<'a> {
     /// # Errors
     /// A suite does not exist or no kind recognizes it, a `suite.toml` is broken, or no suite is selected at all.
     pub fn select(self, warnings: &mut Vec<String>) -> Result<Selected<'a>, OpenError> {
-        if let Some(name) = self.kinds.own.only_suite() {
-            return Ok(Selected {
-                selectors: self.selectors_of_whole_tree(name),
-                suites: self
-                    .kinds
-                    .own
-                    .choose(self.run.root().to_path_buf(), name)?
-                    .into_iter()
-                    .collect(),
-                directories: BTreeSet::from([name.to_owned()]),
-                known: vec![name.to_owned()],
-                exclusions: self.exclusions(&BTreeSet::new(), &[])?,
-                unsupported: Vec::new(),
-                name_part: self.name_part(&[name.to_owned()]).map(String::from),
-            });
-        }
         let directories = self.directories()?;
         let known = self.known(&directories);
         let Options {
@@ -115,7 +100,9 @@ impl<'a> SelectionContext<'a> {
             }
         }
         for text in tests {
-            ignored.extend(self.kinds.own.check_typed(text, &known)?);
+            for loader in self.project.loaders() {
+                ignored.extend(loader.check_typed(text, &known)?);
+            }
         }
         if let Some(pattern) = tests.iter().find(|text| self.matches_nothing(text, &known)) {
             return Err(OpenError::NoMatch {
@@ -215,9 +202,7 @@ impl<'a> SelectionContext<'a> {
         }
         let is_unknown = |one: &&Exclusion| {
             let Selector { suite, origin, .. } = &one.selector;
-            *origin == Origin::Named
-                && !directories.contains(suite)
-                && self.kinds.own.only_suite().is_none()
+            *origin == Origin::Named && !directories.contains(suite)
         };
         match exclusions.iter().find(is_unknown) {
             Some(Exclusion { selector, .. }) => Err(self.unknown_suite(selector, known.to_vec())),
@@ -225,11 +210,9 @@ impl<'a> SelectionContext<'a> {
         }
     }
 
-    /// True if a text with a `*` is neither a path nor about one suite, nor about a tree that is one suite.
+    /// True if a text with a `*` is neither a path nor about one suite.
     fn is_pattern_of_names(self, text: &str) -> bool {
-        unquote(text).is_none()
-            && self.kinds.own.only_suite().is_none()
-            && self.places().selector(text).is_none()
+        unquote(text).is_none() && self.places().selector(text).is_none()
     }
 
     /// Returns the selectors for TESTS by name alone. The list is empty if there are no TESTS.
@@ -239,9 +222,6 @@ impl<'a> SelectionContext<'a> {
     pub fn selectors(self) -> Result<Vec<Selector>, OpenError> {
         if self.run.options.tests.is_empty() {
             return Ok(Vec::new());
-        }
-        if let Some(name) = self.kinds.own.only_suite() {
-            return Ok(self.selectors_of_whole_tree(name));
         }
         Ok(self.typed_selectors(&self.known(&self.directories()?)))
     }
@@ -259,9 +239,6 @@ impl<'a> SelectionContext<'a> {
     /// # Errors
     /// The first suite that does not, or the directory of suites cannot be read.
     pub fn check_suites(self) -> Result<(), OpenError> {
-        if self.kinds.own.only_suite().is_some() {
-            return Ok(());
-        }
         let directories = self.directories()?;
         let known = self.known(&directories);
         let is_unknown = |selector: &Selector| {
@@ -280,25 +257,8 @@ impl<'a> SelectionContext<'a> {
             root,
             test_root: self.test_root,
             here,
-            kinds: self.kinds,
+            project: self.project,
         }
-    }
-
-    fn selectors_of_whole_tree(self, name: &str) -> Vec<Selector> {
-        let options = &self.run.options;
-        let mut selectors = self.typed_selectors(&[name.to_owned()]);
-        if selectors.is_empty() {
-            selectors.extend(
-                options
-                    .recalled
-                    .iter()
-                    .map(|name| Selector::exact(name, Origin::Group)),
-            );
-        }
-        if selectors.is_empty() {
-            selectors.push(Selector::new(name, Origin::Group));
-        }
-        selectors
     }
 
     /// Returns the selectors for TESTS. Without TESTS, these are the tests recalled from an earlier run or, without
@@ -342,8 +302,8 @@ impl<'a> SelectionContext<'a> {
         left_out: &mut LeftOut,
     ) -> Result<Vec<Candidate<'a>>, OpenError> {
         let mut suites: Vec<Candidate<'a>> = Vec::new();
-        // Without a build, an engine can only be the built-in shell or a named one. Either stands in for d8 alone.
-        let only_d8 = self.run.build_of_suites().is_none();
+        // Without a build, there is no program but the engine.
+        let lacks_build = self.run.build_of_suites().is_none();
         for selector in selectors {
             let exists = directories.contains(&selector.suite);
             let is_named = selector.origin == Origin::Named;
@@ -353,7 +313,7 @@ impl<'a> SelectionContext<'a> {
             // A suite that the user has named must run, or the run fails. One that only a group or
             // a pattern brought in is left out with a note if it cannot run.
             match self.candidate(&selector.suite)? {
-                Some(suite) if exists && !is_named && only_d8 && suite.needs_build => {
+                Some(suite) if exists && !is_named && lacks_build && suite.needs_build => {
                     left_out.without_shell.push(selector.suite.clone());
                 }
                 Some(suite) if exists => suites.push(suite),
@@ -375,12 +335,9 @@ impl<'a> SelectionContext<'a> {
 
     /// Returns the suite of this name, from the first kind that recognizes it.
     fn candidate(self, name: &str) -> Result<Option<Candidate<'a>>, OpenError> {
-        for kind in self.kinds.loaders() {
-            if let Some(candidate) = kind.choose(self.test_root.join(name), name)? {
-                return Ok(Some(candidate));
-            }
-        }
-        Ok(None)
+        let dir = self.test_root.join(name);
+        let loader = self.project.loader(&dir, name);
+        loader.map(|loader| loader.choose(dir, name)).transpose()
     }
 
     /// Returns the names of the directories that may be suites.
@@ -395,22 +352,13 @@ impl<'a> SelectionContext<'a> {
             .filter(is_dir)
             .filter_map(|entry| entry.file_name().into_string().ok());
         let names = names.filter(|name| !name.starts_with('.'));
-        Ok(names.chain(self.named_suites()).collect())
-    }
-
-    /// Returns the suites that options name.
-    fn named_suites(self) -> Vec<String> {
-        self.kinds
-            .loaders()
-            .into_iter()
-            .flat_map(Loader::named_suites)
-            .collect()
+        Ok(names.chain(self.project.named_suites.clone()).collect())
     }
 
     /// Returns the entries of the directory of suites.
     fn entries(self) -> Result<Vec<DirEntry>, OpenError> {
         let test_root = self.test_root;
-        if !test_root.exists() && !self.named_suites().is_empty() {
+        if !test_root.exists() && !self.project.named_suites.is_empty() {
             return Ok(Vec::new());
         }
         let cannot = |source| {
@@ -448,7 +396,7 @@ impl<'a> SelectionContext<'a> {
                 return Err(OpenError::Read { path, source });
             }
 
-            if matches!(text, Cow::Owned(_)) && self.kinds.loader(&path, &text).is_some() {
+            if matches!(text, Cow::Owned(_)) && self.project.loader(&path, &text).is_some() {
                 let file = self.test_root.join(&*text);
                 return Err(OpenError::Suite {
                     file,
@@ -504,16 +452,22 @@ impl<'a> SelectionContext<'a> {
     /// Returns the directories that some kind recognizes.
     fn known(self, directories: &BTreeSet<String>) -> Vec<String> {
         let is_known = |name: &&String| {
-            self.kinds
+            self.project
                 .loader(&self.test_root.join(name), name)
                 .is_some()
         };
         directories.iter().filter(is_known).cloned().collect()
     }
 
-    /// Returns the suites that run if none is named: the group `default`, or all.
+    /// Returns the suites that run if none is named: the group `default` and the suites that options name, or all.
     fn default_suites(self, known: &[String]) -> Vec<String> {
-        self.run.group(DEFAULT).unwrap_or(known).to_vec()
+        let mut suites = self.run.group(DEFAULT).unwrap_or(known).to_vec();
+        for name in &self.project.named_suites {
+            if !suites.contains(name) {
+                suites.push(name.clone());
+            }
+        }
+        suites
     }
 
     /// Returns the selectors for what was typed, with groups resolved.
@@ -559,7 +513,7 @@ impl<'a> SelectionContext<'a> {
         let names = known.iter().chain(groups).map(String::as_str);
         let has_meaning = is_path
             || nearest(first, names).is_some()
-            || self.kinds.own.selectors(word, known).is_some()
+            || self.own_selectors(word, known).is_some()
             || self.places().selector(word).is_some()
             || self.places().name_from_here(word).is_some();
         (!has_meaning).then_some(word)
@@ -567,9 +521,8 @@ impl<'a> SelectionContext<'a> {
 
     /// Returns the selectors for one of TESTS. They select a test if any of them matches it.
     pub fn selectors_of_text(self, text: &str, known: &[String]) -> Vec<Selector> {
-        // The forms are tried from the least to the most ambiguous: a name in quotes, a path in a
-        // tree that is one suite, a group, the directory of all suites, a form of the tree's own
-        // kind, a path, a pattern, and last a name.
+        // The forms are tried from the least to the most ambiguous: a name in quotes, a group,
+        // the directory of all suites, a form of one kind of suite, a path, a pattern, and last a name.
         //
         // What follows a name in quotes is its variant, which the caller heeds.
         if let Some(Ok((name, _))) = unquote(text) {
@@ -580,28 +533,6 @@ impl<'a> SelectionContext<'a> {
         }
         let root = self.run.root();
         let test_root = self.test_root;
-        if let Some(name) = self.kinds.own.only_suite() {
-            let is_name = text.split_once('/').is_some_and(|(suite, _)| suite == name)
-                && !text.ends_with('/');
-            let typed = Typed {
-                path: Path::new(text),
-                inside: text,
-                is_name,
-            };
-            let selector = |pattern| Selector {
-                text: text.into(),
-                suite: name.into(),
-                pattern,
-                origin: Origin::Named,
-            };
-            return self
-                .kinds
-                .own
-                .pattern(root, name, typed)
-                .map(selector)
-                .into_iter()
-                .collect();
-        }
         if let Some(group) = self.run.group(text) {
             return whole_suites(group);
         }
@@ -609,7 +540,7 @@ impl<'a> SelectionContext<'a> {
         if places.is_all(text) {
             return whole_suites(known);
         }
-        if let Some(selectors) = self.kinds.own.selectors(text, known) {
+        if let Some(selectors) = self.own_selectors(text, known) {
             return selectors;
         }
         if let Some(selector) = places
@@ -627,6 +558,12 @@ impl<'a> SelectionContext<'a> {
             return vec![named];
         }
         vec![places.name_from_here(text).unwrap_or(named)]
+    }
+
+    /// Returns the selectors for one of TESTS if it has a form that one kind of suite understands.
+    fn own_selectors(self, text: &str, known: &[String]) -> Option<Vec<Selector>> {
+        let mut loaders = self.project.loaders();
+        loaders.find_map(|loader| loader.selectors(text, known))
     }
 
     /// Returns the selectors for a pattern of whole names, such as `*array*`, in those of these suites that it may match.
@@ -668,9 +605,11 @@ impl<'a> SelectionContext<'a> {
             .chain(groups.iter().map(|(name, _)| name))
             .map(String::as_str);
 
-        let nearest = nearest(name, candidates)
-            .map(String::from)
-            .or_else(|| self.kinds.own.nearest(name, &known));
+        let nearest = nearest(name, candidates).map(String::from).or_else(|| {
+            self.project
+                .loaders()
+                .find_map(|loader| loader.nearest(name, &known))
+        });
         OpenError::UnknownSuite {
             name: name.to_owned(),
             nearest,
@@ -722,7 +661,7 @@ impl Wanted {
     /// # Errors
     /// Any problem with the tree, its build's configuration or the options.
     pub fn read(options: &Options) -> Result<Self, OpenError> {
-        let selectors = SelectionContext::new(&Kinds::read(options.clone())?).selectors()?;
+        let selectors = SelectionContext::new(&Project::read(options.clone())?).selectors()?;
         let filters = (0..)
             .zip(&selectors)
             .map(|numbered| NameFilter::new([numbered].into_iter()))
@@ -735,13 +674,10 @@ impl Wanted {
     /// # Errors
     /// Any problem with the tree, its build's configuration or the options.
     pub fn choices(options: &Options) -> Result<(Vec<String>, Vec<String>), OpenError> {
-        let kinds = Kinds::read(options.clone())?;
-        let among = SelectionContext::new(&kinds);
+        let project = Project::read(options.clone())?;
+        let among = SelectionContext::new(&project);
         let run = among.run;
-        let mut suites = match kinds.own.only_suite() {
-            Some(name) => vec![name.to_owned()],
-            None => among.known(&among.directories()?),
-        };
+        let mut suites = among.known(&among.directories()?);
         suites.extend(run.groups.iter().map(|(name, _)| name.clone()));
         let mut variants = owned(&run.variants.names());
         variants.extend(run.variants.aliases.iter().map(|(name, _)| name.clone()));
@@ -753,7 +689,7 @@ impl Wanted {
     /// # Errors
     /// [`OpenError::UnknownSuite`], or any problem with the tree, its build's configuration or the options.
     pub fn check_suites(options: &Options) -> Result<(), OpenError> {
-        SelectionContext::new(&Kinds::read(options.clone())?).check_suites()
+        SelectionContext::new(&Project::read(options.clone())?).check_suites()
     }
 
     /// True if a test such as `mjsunit/a` is selected. Calls `matched` with each text that selects it.

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 
 use flotilla_messages::Program;
 
-use super::kinds::Kinds;
+use super::project::Project;
 use super::tree::Tree;
-use crate::kind::RunFacts;
+use crate::kind::{Layout, RunFacts};
 use crate::kit::error::OpenError;
 use crate::kit::options::{Options, Shell};
 
@@ -34,9 +34,10 @@ pub struct Description {
     /// Selected suites, in order.
     pub suites: Vec<String>,
     /// Version whose rules apply, such as `V8 9.2`, with the tree's own version in parentheses if it differs.
-    pub dialect: String,
-    /// True if nothing in the tree states a version, so that the rules are assumed.
-    pub assumed: bool,
+    /// `None` in a plain project.
+    pub version: Option<String>,
+    /// The layout of the tree.
+    pub layout: Layout,
     /// True if all suites of the tree are custom ones.
     pub has_only_custom_suites: bool,
 }
@@ -56,14 +57,14 @@ impl Description {
         options.listings.runner = None;
         options.extra_flags.clear();
         options.command_prefix.clear();
-        Ok(Self::new(&Kinds::read(options)?))
+        Ok(Self::new(&Project::read(options)?))
     }
 
-    fn new(kinds: &Kinds) -> Self {
-        let run = kinds.run();
+    fn new(project: &Project) -> Self {
+        let run = &project.run;
         let RunFacts { options, build, .. } = &**run;
         let engine = shown(&run.engine());
-        let needs_no_engine = options.shell == Shell::FromTree && kinds.has_only_custom_suites;
+        let needs_no_engine = options.shell == Shell::FromTree && project.has_only_custom_suites();
         Self {
             has_product: run.rules.has_product || options.arch.is_some() || options.mode.is_some(),
             // The directory may only be where a build was looked for, and records must not create it.
@@ -79,9 +80,9 @@ impl Description {
             },
             engine,
             suites: Vec::new(),
-            dialect: run.version.clone(),
-            assumed: run.rules.is_assumed,
-            has_only_custom_suites: kinds.has_only_custom_suites,
+            version: run.version.clone(),
+            layout: run.rules.layout,
+            has_only_custom_suites: project.has_only_custom_suites(),
         }
     }
 }
@@ -89,7 +90,7 @@ impl Description {
 impl Tree {
     /// Returns a description of this tree and of the selected tests.
     pub fn description(&self) -> Description {
-        let programs = self.suites.iter().flat_map(|suite| suite.kind.programs());
+        let programs = self.suites.iter().flat_map(|suite| &suite.info.programs);
         let engines: BTreeSet<String> = programs.map(shown).collect();
         let selected = self.variants.iter().take(self.selected_variants);
         Description {
@@ -101,7 +102,7 @@ impl Tree {
                 Vec::from_iter(engines).join(", ")
             },
             suites: self.suites.iter().map(|suite| suite.name.clone()).collect(),
-            ..Description::new(&self.kinds)
+            ..Description::new(&self.project)
         }
     }
 }

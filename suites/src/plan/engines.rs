@@ -19,13 +19,7 @@ impl Tree {
         let run = &self.run;
         let mut programs = Vec::new();
         for suite in &self.suites {
-            programs.extend(
-                suite
-                    .kind
-                    .programs()
-                    .into_iter()
-                    .map(|program| (suite, program)),
-            );
+            programs.extend(suite.info.programs.iter().map(|program| (suite, program)));
         }
         // The tests of a tree with a runner of its own run on another engine only on request.
         if run.rules.has_runner
@@ -62,7 +56,7 @@ fn check(run: &RunFacts, programs: &[(&Suite, &Program)]) -> Result<(), EngineEr
         };
         let path = PathBuf::from(shell.resolve(run.root()));
         // Without a build, a shell of the build has no directory.
-        let reason = if path.components().count() < 2 && suite.kind.looks_in_path() {
+        let reason = if path.components().count() < 2 && suite.info.looks_in_path {
             "was not found in PATH".into()
         } else if path.components().count() < 2 {
             "cannot be found: the tree has no build, and the built-in shell does not replace it"

@@ -192,7 +192,7 @@ impl<'a> Instance<'a> {
         let test = self.test;
         let detail = match (self.key.strict, self.key.is_reverse(strictness)) {
             _ if strictness == Strictness::Module => Some("module"),
-            (false, false) => test.suite.kind.detail(test.key),
+            (false, false) => test.suite.file(test.key).detail,
             (true, false) => Some("strict"),
             (false, true) => Some("fail-phase-reverse"),
             (true, true) => Some("strict fail-phase-reverse"),
@@ -202,7 +202,7 @@ impl<'a> Instance<'a> {
             name: test.name.into(),
             variant: self.variant_name().unwrap_or_default().into(),
             detail: detail.map(String::from),
-            is_only_variant: test.tree.omits_variants(),
+            is_only_variant: test.suite.info.omits_variant,
         }
     }
 
@@ -227,7 +227,7 @@ impl<'a> Instance<'a> {
             return id;
         };
         id.extend([".VariantProc-", variant, "-"]);
-        if let Some(detail) = test.suite.kind.detail(test.key) {
+        if let Some(detail) = test.suite.file(test.key).detail {
             id.extend([detail, "-"]);
         }
         if self.key.strict {
@@ -254,7 +254,7 @@ impl<'a> Instance<'a> {
             heavy: self.outcomes.has(Outcomes::HEAVY),
             serial: match self.own {
                 Some(own) => own.has("serial execution"),
-                None => self.test.suite.kind.is_serial(),
+                None => self.test.suite.info.is_serial,
             },
             group: self.settings().test_group(),
             history_key: history_key(&self.stable_id()),
@@ -333,12 +333,7 @@ impl<'a> Instance<'a> {
                     .unwrap_or_default();
             }
             SkipReason::Build => {
-                skip.rule = test
-                    .suite
-                    .kind
-                    .skipped_on_build()
-                    .unwrap_or_default()
-                    .into();
+                skip.rule = test.suite.info.skipped.unwrap_or_default().into();
             }
         }
         Some(skip)
@@ -405,7 +400,7 @@ impl<'a> Instance<'a> {
             return true;
         }
         let expects = |flags: Option<TestFlags<'_>>| self.expectation(flags);
-        test.suite.kind.is_predictable()
+        !test.suite.info.is_unpredictable
             && test
                 .ask(|source| source.is_predictable(&self.context(&expects)))
                 .unwrap_or(true)
@@ -453,7 +448,7 @@ impl<'a> Instance<'a> {
             case.marked_flaky = None;
             case.retries = None;
         }
-        if suite.kind.keeps_lang() && !tree.keeps_lang() {
+        if suite.info.keeps_lang && !tree.keeps_lang() {
             let lang = tree.run.options.lang.as_deref();
             set_lang(&mut case.env, &mut case.unset_env, lang);
             for setup in case.preparing_commands_mut() {
@@ -489,8 +484,11 @@ impl<'a> Instance<'a> {
         } = self.test;
         let fails = Outcomes::FAIL | Outcomes::FAIL_OK | Outcomes::FAIL_SLOPPY | Outcomes::CRASH;
         let mut outcomes = self.outcomes.expected(self.key.strict);
-        let mut reason =
-            flags.and_then(|flags| tree.kinds.own.contradiction(self.variant_name(), flags));
+        let mut reason = flags.and_then(|flags| {
+            tree.project
+                .checkout
+                .contradiction(self.variant_name(), flags)
+        });
         if reason.is_some() {
             outcomes = vec![Outcome::Fail];
         } else if self.outcomes.has(fails) {

@@ -105,11 +105,11 @@ impl Products {
             let imported: Vec<Layer> = imported.map(|file| Layer::new(file, &suite.name)).collect();
             for test in tree.tests().filter(|test| test.suite.name == suite.name) {
                 let path = test.full_name();
-                let key = listed_key(&path, suite.kind.detail(test.key));
+                let key = listed_key(&path, suite.file(test.key).detail);
                 if !tests.contains(&key) {
                     continue;
                 }
-                let has_twin = suite.kind.has_twin(test.key);
+                let has_twin = suite.file(test.key).has_twin;
                 let name = match (written(&path), test.subject().file) {
                     // In quotes, an extension would be part of the name.
                     (Cow::Borrowed(_), Some(file)) if has_twin => format!("{}/{file}", suite.name),
@@ -162,7 +162,7 @@ impl ListedEntry {
 
 /// Returns all variants and modes in which a test can run, whether selected or not.
 fn parts(test: Test<'_>) -> BTreeSet<TestPart> {
-    let only = &test.suite.kind.variants().only;
+    let only = &test.suite.info.variants.only;
     let variants = if test.outcomes.has(Outcomes::NO_VARIANTS) {
         vec![DEFAULT]
     } else if only.is_empty() {

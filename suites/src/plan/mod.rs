@@ -1,7 +1,7 @@
 //! From a tree on disk to test cases, for suites of any kind.
 //!
 //! [`open`] reports everything that is wrong with a tree before a test runs. It reads the tree by
-//! one of the [`kinds`], lets [`choose`] resolve what the user typed into suites and selectors, and
+//! one of the [`project`], lets [`choose`] resolve what the user typed into suites and selectors, and
 //! opens those suites. If their Python is not known, the tree's own runner gives an [`answer`].
 //! The result is a [`Tree`](tree::Tree). At first use it walks its suites into
 //! a compact table ([`test_files`]), less what [`narrow`] takes away. Each row of that table is a
@@ -21,7 +21,7 @@ mod engines;
 pub mod inputs;
 pub mod instance;
 
-pub mod kinds;
+pub mod layout;
 
 pub mod listed_tests;
 
@@ -30,6 +30,7 @@ mod open;
 pub mod own_listing;
 mod paths;
 pub mod products;
+mod project;
 pub mod provenance;
 pub mod repeats;
 mod shard;

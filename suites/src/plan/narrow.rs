@@ -416,7 +416,7 @@ impl Tree {
 
     /// Returns whether a text would select any of these tests of a suite.
     fn selects(&self, text: &str, suite: &str, names: &[&str]) -> bool {
-        let context = SelectionContext::new(&self.kinds);
+        let context = SelectionContext::new(&self.project);
         let known: Vec<String> = self.directories.iter().cloned().collect();
         let selectors = context.selectors_of_text(text, &known);
         let filter = NameFilter::new(

@@ -8,8 +8,9 @@ use flotilla_messages::with_bytes_shown;
 use super::answer::{AnswerError, Inquiry};
 use super::choose::{Selected, SelectionContext};
 use super::instance::InstanceKey;
-use super::kinds::{Kinds, SUITE_FILE};
+use super::layout::SUITE_FILE;
 use super::narrow::Narrowing;
+use super::project::Project;
 use super::test::{Cache, Skipped};
 use super::tree::{Gaps, Suite, Tree};
 use super::unused::{file_warnings, other_suites};
@@ -28,20 +29,23 @@ impl Tree {
     /// # Errors
     /// Any problem with these files or with the options; see [`OpenError::exit_code`].
     pub fn open(options: Options) -> Result<Self, OpenError> {
-        let kinds = Kinds::read(options)?;
-        let run = Arc::clone(kinds.run());
+        let project = Project::read(options)?;
+        let run = Arc::clone(&project.run);
         let selected = selected_variants(&run)?;
         let mut notes = Notes {
-            warnings: kinds.own.warnings(),
-            not_understood: kinds.own.doubts()?,
-            gaps: Gaps::default(),
+            warnings: project.replacements.clone(),
+            ..Notes::default()
         };
+        if let Some(v8) = project.checkout.v8() {
+            notes.warnings.extend(v8.warnings());
+            notes.not_understood = v8.doubts()?;
+        }
         // What was not understood so far may concern any suite.
         let doubt = doubt_from(&notes.not_understood);
 
         // Suites are chosen and narrowed by their names alone. Opening one may run a program to list its tests, so none is opened
         // of which no test can be left.
-        let among = SelectionContext::new(&kinds);
+        let among = SelectionContext::new(&project);
         let Selected {
             selectors,
             suites: mut chosen,
@@ -82,7 +86,7 @@ impl Tree {
         }
         let inquiry = Inquiry {
             run: &run,
-            tree: &*kinds.own,
+            checkout: &project.checkout,
             selectors: &selectors,
             variants: reading.selected,
         };
@@ -113,7 +117,7 @@ impl Tree {
         gaps.not_understood = not_understood.len();
         warnings.extend(not_understood);
         Ok(Self {
-            kinds,
+            project,
             run,
             product: None,
             variants,
@@ -135,6 +139,7 @@ impl Tree {
 }
 
 /// What there is to tell the user about a tree.
+#[derive(Default)]
 struct Notes {
     warnings: Vec<String>,
     /// Problems found in a tree that is newer than the known versions.
@@ -220,6 +225,7 @@ impl Opener<'_> {
         let suite = Suite {
             status: Expectations::new(opened.status, layers),
             filter: NameFilter::new(own()),
+            info: kind.info(),
             kind,
             name,
             doubt: self.doubt.clone(),
@@ -433,7 +439,7 @@ fn expectations(
                     .misspelt(&file.path, &Vec::from_iter(features.split_whitespace())),
             );
         }
-        file.in_test262 = among.kinds.own.only_suite().is_some();
+        file.test262_dirs = among.project.test262_dirs();
         file.find_files(|path| among.test_of_file(path));
         files.push(Arc::new(file));
     }

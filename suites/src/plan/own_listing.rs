@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::kinds::SUITE_FILE;
+use super::layout::SUITE_FILE;
 use super::tree::Tree;
 use crate::files::python::ScriptOutput;
 use crate::kind::{OwnTest, RunnerQuery};
@@ -35,7 +35,7 @@ impl Tree {
             mut args,
             is_built,
             widened,
-        } = self.kinds.own.query(&self.selectors)?;
+        } = self.project.checkout.query(&self.selectors)?;
         if !run.root().join(runner).is_file() {
             return Err(OwnRunnerError::Missing);
         }
@@ -62,7 +62,10 @@ impl Tree {
         let custom = names.filter(|name| self.run.test_root.join(name).join(SUITE_FILE).exists());
         let custom =
             custom.map(|name| (name.clone(), "it has a suite.toml, which only runner reads"));
-        custom
+        let named = self.project.named_suites.iter();
+        named
+            .map(|name| (name.clone(), "an option names it"))
+            .chain(custom)
             .chain(
                 self.gaps
                     .missing

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use flotilla_messages::case::normalize;
 use flotilla_os::PathExt;
 
-use super::kinds::Kinds;
+use super::project::Project;
 use crate::files::select::{Origin, Pattern, Selector};
 use crate::kind::Typed;
 
@@ -18,8 +18,8 @@ pub struct Places<'a> {
     pub test_root: &'a Path,
     /// The current directory, if paths may be relative to it.
     pub here: Option<&'a Path>,
-    /// The kinds of suites.
-    pub kinds: &'a Kinds,
+    /// The project.
+    pub project: &'a Project,
 }
 
 impl Places<'_> {
@@ -87,7 +87,7 @@ impl Places<'_> {
         if !dir.is_dir() {
             return None;
         }
-        let kind = self.kinds.loader(&dir, suite)?;
+        let kind = self.project.loader(&dir, suite)?;
         let pattern = kind.pattern(
             &dir,
             suite,
@@ -143,7 +143,7 @@ mod tests {
             root,
             test_root: &test_root,
             here: Some(&here),
-            kinds: &Kinds::read(options).unwrap(),
+            project: &Project::read(options).unwrap(),
         };
         let selector = places.selector(text)?;
         assert_eq!(selector.text, text, "messages name what was typed");

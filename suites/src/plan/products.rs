@@ -161,7 +161,7 @@ impl Products {
     pub fn programs_of_builds(&self) -> Vec<(u32, &Program)> {
         let mut programs = Vec::new();
         for (build, tree) in (0..).zip(self.trees()) {
-            for program in tree.suites.iter().flat_map(|suite| suite.kind.programs()) {
+            for program in tree.suites.iter().flat_map(|suite| &suite.info.programs) {
                 if !programs.contains(&(build, program)) {
                     programs.push((build, program));
                 }
@@ -205,10 +205,8 @@ impl Products {
 
     /// Returns the programs of suites that have a setup command, which may build them.
     pub fn programs_with_setup(&self) -> impl Iterator<Item = &Program> {
-        let kinds = self.suites().map(|suite| &suite.kind);
-        kinds
-            .filter(|kind| kind.has_setup())
-            .flat_map(|kind| kind.programs())
+        let suites = self.suites().filter(|suite| suite.info.has_setup);
+        suites.flat_map(|suite| &suite.info.programs)
     }
 
     /// Returns all selected tests including skipped ones, product after product. Each is listed once, however often it
@@ -250,23 +248,23 @@ impl Products {
 
     /// Returns whether many unexpected outcomes end a run by default.
     pub fn limits_failures(&self) -> bool {
-        self.suites().all(|suite| suite.kind.limits_failures())
+        !self.suites().any(|suite| suite.info.allows_many_failures)
     }
 
     /// Returns whether `suite` is selected and may lack data that a checkout does not include.
     pub fn may_lack_data(&self, suite: &str) -> bool {
         self.suites()
-            .any(|selected| selected.name == suite && selected.kind.may_lack_data())
+            .any(|selected| selected.name == suite && selected.info.may_lack_data)
     }
 
     /// Returns how the [labels](Self::labels) of tests are summed up, if any tests have labels.
     pub fn scoring(&self) -> Option<Scoring> {
-        self.suites().find_map(|suite| suite.kind.scoring())
+        self.suites().find_map(|suite| suite.info.scoring)
     }
 
     /// Whether the suites have several kinds of scores, of which one file cannot tell.
     pub fn has_several_scorings(&self) -> bool {
-        let mut all = self.suites().filter_map(|suite| suite.kind.scoring());
+        let mut all = self.suites().filter_map(|suite| suite.info.scoring);
         all.any(|scoring| Some(scoring) != self.scoring())
     }
 
@@ -294,7 +292,7 @@ impl Products {
 
     /// Reads a test's source if its words tell it from other tests.
     pub fn distinctive_source(&self, id: CaseId) -> Option<Vec<u8>> {
-        if !self.instance(id)?.test.suite.kind.has_distinctive_sources() {
+        if self.instance(id)?.test.suite.info.has_similar_sources {
             return None;
         }
         self.source(id)
@@ -382,7 +380,7 @@ impl Products {
     /// Returns the tests that engines must get right before their verdicts count.
     pub fn trials(&self) -> Vec<Trial> {
         self.suites()
-            .flat_map(|suite| suite.kind.trials())
+            .flat_map(|suite| suite.info.trials.clone())
             .collect()
     }
 
@@ -437,11 +435,6 @@ impl Products {
     /// Returns the word that TESTS consists of, if it selects the tests whose names contain it.
     pub fn name_part(&self) -> Option<&str> {
         self.first().name_part.as_deref()
-    }
-
-    /// Returns whether the whole tree is one suite, in which any word of TESTS is taken for a test.
-    pub fn is_one_suite(&self) -> bool {
-        self.first().kinds.own.only_suite().is_some()
     }
 
     /// Returns the trees, in order.

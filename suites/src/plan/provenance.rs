@@ -155,19 +155,18 @@ impl Explained<'_> {
     fn not_by_default(&self) -> Option<String> {
         let tree = self.0.tree;
         let suite = &self.0.suite.name;
-        if tree
-            .run
-            .group(DEFAULT)?
-            .iter()
-            .any(|member| member.split('/').next() == Some(suite))
+        if tree.project.named_suites.contains(suite)
+            || tree
+                .run
+                .group(DEFAULT)?
+                .iter()
+                .any(|member| member.split('/').next() == Some(suite))
         {
             return None;
         }
-        let because = tree
-            .kinds
-            .own
-            .why_not_by_default(suite)
-            .map(|why| format!(", because {why}"));
+        let v8 = tree.project.checkout.v8();
+        let why = v8.and_then(|v8| v8.why_not_by_default(suite));
+        let because = why.map(|why| format!(", because {why}"));
         Some(format!(
             "{suite} is not in the group 'default'{}",
             because.unwrap_or_default()

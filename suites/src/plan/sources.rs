@@ -29,8 +29,8 @@ impl Products {
                 sources.directories.insert(test_root);
             }
             for suite in &tree.suites {
-                sources.directories.extend(suite.kind.directories());
-                let inputs = suite.kind.declared_inputs().into_iter();
+                sources.directories.extend(suite.info.directories.clone());
+                let inputs = suite.info.inputs.iter();
                 sources
                     .inputs
                     .extend(inputs.map(|path| run.root().join(path)));

@@ -72,7 +72,7 @@ impl<'a> Test<'a> {
 
     /// Like [`Self::ask`], but reads no source in suites whose sources have no say in which instances there are.
     fn ask_if_source_chooses<T>(self, question: impl FnOnce(&dyn PreparedTest) -> T) -> Option<T> {
-        if self.suite.kind.sources_choose() {
+        if self.suite.info.sources_choose {
             self.ask(question)
         } else {
             None
@@ -81,7 +81,7 @@ impl<'a> Test<'a> {
 
     /// Returns the test's labels; `None` in a suite without labels, and if the test cannot be read.
     pub fn labels(self) -> Option<Labels> {
-        self.suite.kind.scoring()?;
+        self.suite.info.scoring?;
         self.ask(|source| source.labels(self.name))?
     }
 
@@ -118,7 +118,7 @@ impl<'a> Test<'a> {
 
     /// Returns why the rules, the options or the build skip the test before variants are applied.
     pub fn skipped_before_variants(self) -> Option<SkipReason> {
-        if self.suite.kind.skipped_on_build().is_some() {
+        if self.suite.info.skipped.is_some() {
             return Some(SkipReason::Build);
         }
         if self.tree.run.rules.filters_before_variants
@@ -138,14 +138,14 @@ impl<'a> Test<'a> {
 
     /// Whether the test runs only in the fast variants, with flags of their own.
     pub fn is_fast(self) -> bool {
-        self.suite.kind.variants().fast
+        self.suite.info.variants.fast
             || self.outcomes.has(Outcomes::FAST_VARIANTS)
                 && !self.outcomes.has(Outcomes::NO_VARIANTS)
     }
 
     /// Whether the test runs in a variant if that is selected.
     pub fn may_run_in(self, variant: &str) -> bool {
-        let only = &self.suite.kind.variants().only;
+        let only = &self.suite.info.variants.only;
         if self.outcomes.has(Outcomes::NO_VARIANTS) {
             variant == DEFAULT
         } else if !only.is_empty() {
@@ -157,7 +157,7 @@ impl<'a> Test<'a> {
 
     /// Returns the variants that the test runs in, as indices into those of the run.
     pub fn variants(self) -> impl Iterator<Item = usize> {
-        let also = self.suite.kind.variants().also;
+        let also = self.suite.info.variants.also;
         (0..self.tree.variants.len()).filter(move |&index| {
             let is_wanted = index < self.tree.selected_variants || also == Some(index);
             is_wanted && self.may_run_in(&self.tree.variants[index].name)
@@ -263,7 +263,7 @@ impl<'a> Test<'a> {
     pub fn entries(self) -> Vec<Entry> {
         // The status is looked at first, so that the source of a test that a rule skips is never read.
         let unable = if self.is_left_out() {
-            self.suite.kind.skipped_on_build().map(String::from)
+            self.suite.info.skipped.map(String::from)
         } else if let Some(skipped) = self.skipped_by_host() {
             skipped.by_host.then_some(skipped.reason)
         } else {

@@ -9,13 +9,13 @@ use crate::kind::TestRef;
 use flotilla_messages::{CaseId, Cases, Entry, TestCase, TestName, Unrunnable};
 
 use super::instance::{Instance, InstanceKey, Listed, SkipReason};
-use super::kinds::Kinds;
 use super::narrow::Narrowing;
+use super::project::Project;
 use super::test::{Cache, Skipped, Test};
 use super::test_files::{StartOrder, TestFiles};
 use crate::expectations::{EntryFile, Expectations, Outcomes, Subject};
 use crate::files::select::{NameFilter, Origin, Pattern, Selector};
-use crate::kind::{DEFAULT, Missing, RunFacts, Source, SuiteKind, TestKey, Variant};
+use crate::kind::{Missing, RunFacts, Source, SuiteInfo, SuiteKind, TestFile, TestKey, Variant};
 use crate::kit::error::{OpenError, ReadError};
 use crate::kit::options::FlakyTests;
 
@@ -25,7 +25,7 @@ use crate::kit::options::FlakyTests;
 /// a test needs them. A tree can be used from several threads.
 #[derive(Debug)]
 pub struct Tree {
-    pub(super) kinds: Kinds,
+    pub(super) project: Project,
     /// The facts that all tests share.
     pub(super) run: Arc<RunFacts>,
     /// The name of the build in a run of several, which becomes part of the ids of its tests.
@@ -83,18 +83,12 @@ impl Tree {
 
     /// True if all tests get the caller's LANG, false if V8's runner would set it for any of them.
     pub fn keeps_lang(&self) -> bool {
-        self.suites.iter().all(|suite| suite.kind.keeps_lang())
+        self.suites.iter().all(|suite| suite.info.keeps_lang)
     }
 
     /// Returns the environment variables at which the tree's own runner turns quiet by itself.
     pub fn quiet_variables(&self) -> &[String] {
         &self.run.quiet_variables
-    }
-
-    /// Whether tests are printed without their variant: they are all of custom suites, and run in `default` alone.
-    pub fn omits_variants(&self) -> bool {
-        self.kinds.has_only_custom_suites
-            && matches!(&self.variants[..], [only] if only.name == DEFAULT)
     }
 
     /// Finds the tests, unless that was done before.
@@ -116,11 +110,7 @@ impl Tree {
     /// Makes a listing of all tests faster. What their sources say now is taken for granted afterwards, so no test should
     /// run then.
     pub fn read_ahead(&self) {
-        for suite in self
-            .suites
-            .iter()
-            .filter(|suite| suite.kind.sources_choose())
-        {
+        for suite in self.suites.iter().filter(|suite| suite.info.sources_choose) {
             let own = self.tests().filter(|test| test.suite.name == suite.name);
             let names: Vec<&str> = own.map(|test| test.name).collect();
             suite.kind.read_ahead(&names);
@@ -323,6 +313,8 @@ pub struct Suite {
     pub status: Expectations,
     /// The filter that takes the selected tests.
     pub filter: NameFilter,
+    /// What holds for all of its tests.
+    pub info: SuiteInfo,
     /// The suite as its kind implements it.
     pub kind: Box<dyn SuiteKind>,
     /// Why the results of all its tests are doubtful: a table of the suite or of the tree was not understood.
@@ -332,11 +324,16 @@ pub struct Suite {
 }
 
 impl Suite {
+    /// Returns the file of a test; an empty one in a suite whose names tell the files.
+    pub fn file(&self, key: TestKey) -> TestFile<'_> {
+        self.kind.file(key).unwrap_or_default()
+    }
+
     /// Returns a test of the suite as its expectations know it.
     pub fn subject<'a>(&'a self, name: &'a str, key: TestKey) -> Subject<'a> {
         Subject {
             name,
-            file: self.kind.file(key),
+            file: self.kind.file(key).map(|file| file.path),
         }
     }
 
@@ -345,7 +342,7 @@ impl Suite {
         Some(
             self.answer
                 .as_ref()?
-                .of(name, self.kind.detail(key).is_some()),
+                .of(name, self.file(key).detail.is_some()),
         )
     }
 

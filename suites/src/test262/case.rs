@@ -330,7 +330,8 @@ impl Test262Prepared {
     /// Returns how a half runs warm, if it may.
     fn warm(&self, context: &CaseContext<'_>) -> Option<Box<WarmRun>> {
         let warming = self.suite.run.options.warm.as_ref()?;
-        if warming.has_ended() || !context.status_flags.is_empty() {
+        let has_own_flags = !context.status_flags.is_empty() || !context.variant_flags.is_empty();
+        if warming.has_ended() || has_own_flags {
             return None;
         }
         let (host_args, recipe) = self.source.warm_half(&self.suite.host, context.strict)?;
@@ -392,6 +393,7 @@ impl PreparedTest for Test262Prepared {
             .build
             .extra_flags
             .iter()
+            .chain(&context.variant_flags)
             .chain(&context.status_flags)
             .cloned()
             .map(Arg::Text)

@@ -13,17 +13,17 @@ use std::sync::Arc;
 
 use choice::{FeatureFilter, is_about, selector};
 use flotilla_messages::case::normalize;
+use flotilla_messages::nearest::nearest;
 use flotilla_messages::{Program, shell_words};
 use flotilla_os::ReadRoot;
-use suite::Test262Suite;
+use suite::{TESTS, Test262Suite};
 
 use crate::expectations::StatusFile;
 use crate::files::read_text_if_there;
 use crate::files::select::{Pattern, Selector};
-use crate::kind::{Candidate, Loader, Opened, Opening, RunFacts, TreeKind, TreeRules, Typed};
+use crate::kind::{Candidate, Loader, Opened, Opening, RunFacts, Typed};
 use crate::kit::error::{HostError, OpenError};
-use crate::kit::options::{Options, Warming};
-use crate::v8::assumed_build;
+use crate::kit::options::Warming;
 
 mod case;
 mod checks;
@@ -48,40 +48,38 @@ pub use host::Host;
 pub use probe::{ShellProbe, host_of};
 pub use wpt_host::Scope;
 
-/// The name of a checkout's only suite.
+/// The name of the suite.
 pub const SUITE: &str = "test262";
 /// The time limit in seconds, as in test262-harness.
 const TIMEOUT: f64 = 10.0;
-
-/// The time limit of other suites in the same project, in seconds.
-pub const TIMEOUT_OF_OTHERS: f64 = 60.0;
 /// Where test262 is published.
 const REPOSITORY: &str = "https://github.com/tc39/test262";
 
-/// A checkout, or a project that has one. It has one variant and no build.
+/// Opens a checkout of test262 as a suite, in any layout.
 #[derive(Debug)]
-pub struct Test262Tree {
+pub struct Test262Loader {
     run: Arc<RunFacts>,
     /// The checkout's directory.
     checkout: ReadRoot,
-    /// Whether the tree has no other suite.
-    is_alone: bool,
 }
 
-impl Test262Tree {
-    /// Reads a tree. Unless test262 `is_alone`, the tree has custom suites too.
-    ///
-    /// # Errors
-    /// An option is invalid.
-    pub fn read(options: Options, is_alone: bool) -> Result<Self, OpenError> {
-        let dir = options.test262.clone().unwrap_or_default();
-        let checkout = options.root.at(normalize(&options.root.join(dir)));
-        let timeout = if is_alone { TIMEOUT } else { TIMEOUT_OF_OTHERS };
-        Ok(Self {
-            run: Arc::new(facts(options, timeout)?),
-            checkout,
-            is_alone,
+impl Test262Loader {
+    /// Returns the loader if `--test262` names a checkout, or if the root is one.
+    pub fn new(run: &Arc<RunFacts>) -> Option<Self> {
+        let root = run.root();
+        let own = || is_root(root).then(PathBuf::new);
+        let dir = run.options.test262.clone().or_else(own)?;
+        Some(Self {
+            checkout: root.at(normalize(&root.join(dir))),
+            run: Arc::clone(run),
         })
+    }
+
+    /// Returns the first parts of the names of tests.
+    pub fn dirs(&self) -> Vec<String> {
+        let entries = self.checkout.list(TESTS).into_iter().flatten().flatten();
+        let stem = |path: PathBuf| Some(path.file_stem()?.to_str()?.to_owned());
+        entries.filter_map(|entry| stem(entry.path())).collect()
     }
 
     /// Checks that the checkout is there, and says how to fetch it if not.
@@ -163,54 +161,36 @@ fn why_not_warm(
     }
 }
 
-/// Returns the facts of a run whose tests have this many seconds by default.
-pub fn facts(options: Options, timeout: f64) -> Result<RunFacts, OpenError> {
-    let build = assumed_build(&options)?;
-    RunFacts::new(options, SUITE.into(), TreeRules::new("d8", timeout), build)
-}
-
-impl TreeKind for Test262Tree {
-    fn facts(&self) -> &Arc<RunFacts> {
-        &self.run
-    }
-
-    fn only_suite(&self) -> Option<&'static str> {
-        self.is_alone.then_some(SUITE)
-    }
-
+impl Loader for Test262Loader {
     fn selectors(&self, text: &str, suites: &[String]) -> Option<Vec<Selector>> {
         let first = text.split('/').next().unwrap_or_default();
         let is_of_other = first != SUITE && suites.iter().any(|suite| suite == first);
-        let is_own = is_about(&self.checkout, self.run.options.here.as_deref(), text);
+        let is_own = is_about(&self.checkout, self.run.options.here.as_deref(), text)
+            || suites == [SUITE] && text.contains('*');
         (is_own && !is_of_other).then(|| vec![self.selector(text)])
     }
-}
 
-impl Loader for Test262Tree {
-    fn recognizes(&self, _: &Path, name: &str) -> bool {
-        name == SUITE
+    fn nearest(&self, word: &str, _: &[String]) -> Option<String> {
+        nearest(word, self.dirs().iter().map(String::as_str)).map(String::from)
     }
 
-    fn named_suites(&self) -> Vec<String> {
-        vec![SUITE.into()]
+    fn recognizes(&self, _: &Path, name: &str) -> bool {
+        name == SUITE
     }
 
     fn pattern(&self, _: &Path, _: &str, typed: Typed<'_>) -> Option<Pattern> {
         Some(self.selector(typed.inside).pattern)
     }
 
-    fn choose(&self, dir: PathBuf, name: &str) -> Result<Option<Candidate<'_>>, OpenError> {
-        if !self.recognizes(&dir, name) {
-            return Ok(None);
-        }
+    fn choose(&self, _: PathBuf, name: &str) -> Result<Candidate<'_>, OpenError> {
         self.check_fetched()?;
-        Ok(Some(Candidate {
+        Ok(Candidate {
             name: name.to_owned(),
             dir: self.checkout.to_path_buf(),
             needs_build: false,
             also: None,
             open: Box::new(|opening| self.open(opening)),
-        }))
+        })
     }
 }
 

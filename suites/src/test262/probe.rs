@@ -23,10 +23,10 @@ use super::checks::{self, HostCheck};
 use super::frontmatter::Frontmatter;
 use super::host::{Host, PROBED};
 use super::seal::UnprovableError;
-use super::{TIMEOUT, facts};
 use crate::kind::RunFacts;
 use crate::kit::error::{HostError, OpenError, ProbeError};
 use crate::kit::options::{Listings, Options};
+use crate::plain;
 
 /// The time limit of each script. A shell in Java takes seconds to start on a busy machine.
 const MAX_TIME: Duration = Duration::from_secs(20);
@@ -257,7 +257,7 @@ impl ShellProbe {
     /// # Errors
     /// Tests cannot run on the shell.
     pub fn host_file(options: Options) -> Result<String, OpenError> {
-        Ok(match Self::for_run(&facts(options, TIMEOUT)?)?.find()? {
+        Ok(match Self::for_run(&plain::facts(options)?)?.find()? {
             Finding::Drafted(draft) => draft.text(),
             Finding::Shipped { kind, aborts } => format!(
                 "# The shell is that of a shipped host, which `runner host show {kind}` prints. Keys and sections that you add\n\
@@ -272,7 +272,7 @@ impl ShellProbe {
     /// # Errors
     /// There is no host, or the shell does not start.
     pub fn check_host(options: Options) -> Result<Vec<(HostCheck, Option<String>)>, OpenError> {
-        let run = facts(options, TIMEOUT)?;
+        let run = plain::facts(options)?;
         let probe = Self::for_run(&run)?;
         let (host, _) = host_of(&run)?;
         // If no script runs, each check that must fail would seem to work.

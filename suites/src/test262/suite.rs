@@ -13,8 +13,8 @@ use crate::files::read;
 use crate::files::select::NameFilter;
 use crate::files::walk::{FileKey, FoundFile, WalkRules, walk};
 use crate::kind::{
-    Bound, EMPTY, Engine, FileError, Needs, PreparedTest, RunFacts, Scoring, Source, SuiteKind,
-    TestError, TestKey, TestRef,
+    Bound, EMPTY, Engine, FileError, Needs, PreparedTest, RunFacts, Scoring, Source, SuiteInfo,
+    SuiteKind, TestError, TestKey, TestRef,
 };
 use crate::kit::error::ReadError;
 
@@ -42,12 +42,42 @@ impl Test262Suite {
     pub fn tests_dir(&self) -> PathBuf {
         self.run.root().join(&self.place).join(TESTS)
     }
+
+    /// Returns none for the built-in shell, unless something comes between it and its own host.
+    fn trials(&self) -> Vec<Trial> {
+        let RunFacts {
+            options,
+            prefix,
+            build,
+            ..
+        } = &*self.run;
+        let is_plain = prefix.is_empty() && build.extra_flags.is_empty() && options.host.is_none();
+        if self.program == Program::Builtin && is_plain {
+            return Vec::new();
+        }
+        self.host.trials(&self.program, &build.extra_flags)
+    }
 }
 
 /// The file extension of tests, with the dot.
 const EXTENSION: &str = ".js";
 
 impl SuiteKind for Arc<Test262Suite> {
+    fn info(&self) -> SuiteInfo {
+        SuiteInfo {
+            programs: vec![self.program.clone()],
+            directories: vec![self.run.root().join(&self.place)],
+            trials: self.trials(),
+            skipped: self.run.build.skips_other_suites(),
+            // The tests quote the specification and each other, while their paths say exactly what they test.
+            has_similar_sources: true,
+            sources_choose: true,
+            allows_many_failures: true,
+            scoring: Some(Scoring::ByFeature),
+            ..SuiteInfo::default()
+        }
+    }
+
     fn tests(
         &self,
         enter: &dyn Fn(&str) -> bool,
@@ -75,36 +105,6 @@ impl SuiteKind for Arc<Test262Suite> {
             visit,
             warnings,
         )
-    }
-
-    fn programs(&self) -> Vec<&Program> {
-        vec![&self.program]
-    }
-
-    /// Returns false: no host prints hashes of its allocations.
-    fn is_predictable(&self) -> bool {
-        false
-    }
-
-    /// The tests quote the specification and each other, while their paths say exactly what they test.
-    fn has_distinctive_sources(&self) -> bool {
-        false
-    }
-
-    fn sources_choose(&self) -> bool {
-        true
-    }
-
-    fn limits_failures(&self) -> bool {
-        false
-    }
-
-    fn scoring(&self) -> Option<Scoring> {
-        Some(Scoring::ByFeature)
-    }
-
-    fn directories(&self) -> Vec<PathBuf> {
-        vec![self.run.root().join(&self.place)]
     }
 
     fn source(&self, test: TestRef<'_>) -> Source {
@@ -155,21 +155,6 @@ impl SuiteKind for Arc<Test262Suite> {
         Ok(Box::new(Test262Prepared::read(
             self, test.name, file, &source,
         )?))
-    }
-
-    /// Returns none for the built-in shell, unless something comes between it and its own host.
-    fn trials(&self) -> Vec<Trial> {
-        let RunFacts {
-            options,
-            prefix,
-            build,
-            ..
-        } = &*self.run;
-        let is_plain = prefix.is_empty() && build.extra_flags.is_empty() && options.host.is_none();
-        if self.program == Program::Builtin && is_plain {
-            return Vec::new();
-        }
-        self.host.trials(&self.program, &build.extra_flags)
     }
 
     /// Returns the harness and the directories of the selected tests, which also contain their fixtures.

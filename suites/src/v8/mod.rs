@@ -18,6 +18,5 @@ mod table_file;
 mod tables;
 mod tree;
 
-pub use build::host_arch;
 pub use sanitizers::adapted_sanitizer_options;
-pub use tree::{V8Tree, assumed_build, foreign_build, is_suite};
+pub use tree::{V8Tree, is_root, is_suite};

@@ -10,8 +10,9 @@ use flotilla_messages::System;
 
 use super::build::V8Build;
 use super::dialect::{Dialect, Layout, Property};
+use crate::kit::host_arch;
 use crate::kit::options::Options;
-use crate::kit::{host_arch, owned};
+use crate::kit::owned;
 
 /// The program that turns addresses into names. It is passed only if the tree has it: given a path that does not exist,
 /// sanitizers would not look for another symbolizer.

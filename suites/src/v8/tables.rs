@@ -88,20 +88,10 @@ const RUN_TESTS: &str = "tools/run-tests.py";
 const TEST_SUITE: &str = "tools/testrunner/local/testsuite.py";
 
 impl Tables {
-    /// Returns the tables that apply outside of V8's trees: one variant, and the dialect's factors for time limits.
-    pub fn without_tree(dialect: &Dialect) -> Self {
-        Self {
-            variants: Variants::only_default().all,
-            random_gc_stress_flags: owned(RANDOM_GC_STRESS_FLAGS),
-            slow_archs: owned(dialect.timeouts.slow_archs),
-            factors: dialect_factors(dialect),
-            ..Self::default()
-        }
-    }
-
     /// Returns the variants with their aliases.
     pub fn to_variants(&self) -> Variants {
         Variants {
+            sole_alias: Some(("infra_staging", "exhaustive")),
             all: self.variants.clone(),
             fast: self.fast.clone(),
             aliases: self.aliases.clone(),

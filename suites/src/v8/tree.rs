@@ -1,4 +1,4 @@
-//! A V8 tree as a kind of tree: its version, its build and its tables, and the facts of a run that follow from them.
+//! The layout of a checkout of V8: its version, its build and its tables, and the facts of a run that follow from them.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -9,15 +9,12 @@ use flotilla_messages::{Arg, Program, System};
 use super::build::variables::{check_keys, variables};
 use super::build::{V8Build, config_of};
 use super::conflict::Conflicts;
-use super::dialect::{Detected, Dialect, Layout, Property, SANITIZED, V9_2, detect};
+use super::dialect::{Detected, Dialect, Layout, Property, SANITIZED, detect};
 use super::tables::Tables;
 use super::{newer_tables, own_listing, sanitizers};
 use crate::files::select::Selector;
-use crate::kind::{
-    Build, Conventions, DEFAULT, Missing, Mode, RunFacts, RunnerQuery, TestFlags, TreeKind,
-    TreeRules,
-};
-use crate::kit::error::{OpenError, OwnRunnerError, ReadError};
+use crate::kind::{Build, Conventions, DEFAULT, Missing, Mode, RunFacts, RunnerQuery, TreeRules};
+use crate::kit::error::{OpenError, OwnRunnerError};
 use crate::kit::options::{Options, split_option};
 use crate::kit::{on_path, owned};
 
@@ -25,6 +22,11 @@ use crate::kit::{on_path, owned};
 pub const D8: &str = "d8";
 /// The interpreter of Python tests, found in PATH.
 pub const PYTHON: &str = "python3";
+
+/// Returns whether a directory is a checkout of V8, even without any of its suites.
+pub fn is_root(root: &Path) -> bool {
+    root.join("tools/testrunner").is_dir() || root.join("include/v8-version.h").is_file()
+}
 
 /// Returns whether a directory has the files of one of V8's suites.
 pub fn is_suite(dir: &Path, name: &str) -> bool {
@@ -34,8 +36,8 @@ pub fn is_suite(dir: &Path, name: &str) -> bool {
 /// A V8 tree with its build, read for one run.
 #[derive(Debug)]
 pub struct V8Tree {
-    /// The facts that trees of all kinds have.
-    pub(super) run: Arc<RunFacts>,
+    /// The facts that all layouts have.
+    pub run: Arc<RunFacts>,
     pub(super) detected: Detected,
     pub(super) build: V8Build,
     pub(super) tables: Tables,
@@ -43,15 +45,16 @@ pub struct V8Tree {
     pub(super) mode_flags: Vec<String>,
     /// Flags after the extra flags, for the tests that d8 runs.
     pub(super) extra_d8_flags: Vec<String>,
-    conflicts: Conflicts,
+    /// The flags that contradict each other.
+    pub conflicts: Conflicts,
 }
 
 impl V8Tree {
-    /// Reads the tree and the build that the options select. If it `has_only_custom_suites`, the build needs no configuration.
+    /// Reads the tree and the build that the options select.
     ///
     /// # Errors
     /// A problem with the build's configuration, the tree's tables or the options.
-    pub fn read(options: Options, has_only_custom_suites: bool) -> Result<Self, OpenError> {
+    pub fn read(options: Options) -> Result<Self, OpenError> {
         let root = &options.root;
         let has_runner =
             root.join("tools/testrunner").is_dir() || root.join("tools/run-tests.py").is_file();
@@ -63,13 +66,7 @@ impl V8Tree {
         };
         let detected = detect(root, config.as_deref());
         let dialect = &detected.dialect;
-        let build = match V8Build::read(&options, dialect, detected.newer) {
-            Err(OpenError::NoBuild { dir, .. }) if has_only_custom_suites && !has_runner => {
-                drop(root.list(&dir).map_err(ReadError::at(&dir))?);
-                V8Build::assumed(&options, dialect)?
-            }
-            build => build?,
-        };
+        let build = V8Build::read(&options, dialect, detected.newer)?;
         let tables = if detected.newer && has_runner {
             newer_tables::read(&options, dialect, build.mode)
         } else {
@@ -92,7 +89,8 @@ impl V8Tree {
             groups,
             keywords: tables.status_words.clone().map(|words| words.keywords),
             quiet_variables: tables.quiet_variables.clone(),
-            ..RunFacts::new(options, detected.to_string(), rules, effects)?
+            version: version(&detected, &rules),
+            ..RunFacts::new(options, rules, effects)?
         };
         Ok(Self {
             run: Arc::new(run),
@@ -139,22 +137,11 @@ impl V8Tree {
             dir: self.run.build_place(),
         })
     }
-}
 
-impl TreeKind for Arc<V8Tree> {
-    fn facts(&self) -> &Arc<RunFacts> {
-        &self.run
-    }
-
-    fn warnings(&self) -> Vec<String> {
+    /// Returns warnings about the tree and its build.
+    pub fn warnings(&self) -> Vec<String> {
         let options = &self.run.options;
         let mut warnings = Vec::from_iter(self.detected.warning());
-        if options.host.is_some() || !options.features.is_empty() || options.warm.is_some() {
-            let ignored = "--host, --features and --warm are ignored";
-            warnings.push(format!(
-                "{ignored}: they apply only to a checkout of test262 itself"
-            ));
-        }
         let mut unheeded = options.build_with.clone();
         unheeded.retain(|with| !self.build.was_made_with(with));
         if !unheeded.is_empty() && self.build.config.is_some() {
@@ -167,7 +154,11 @@ impl TreeKind for Arc<V8Tree> {
         warnings
     }
 
-    fn doubts(&self) -> Result<Vec<String>, OpenError> {
+    /// Returns what was not understood in a tree that is newer than the known versions.
+    ///
+    /// # Errors
+    /// The build does not fit the tree, so that no test can be planned.
+    pub fn doubts(&self) -> Result<Vec<String>, OpenError> {
         let missing_keys = check_keys(
             &self.build,
             &self.tables,
@@ -182,7 +173,8 @@ impl TreeKind for Arc<V8Tree> {
         .concat())
     }
 
-    fn why_not_by_default(&self, suite: &str) -> Option<&'static str> {
+    /// Returns why a suite that the tree lists in the group `default` is not in it for this build.
+    pub fn why_not_by_default(&self, suite: &str) -> Option<&'static str> {
         let (_, written) = self
             .tables
             .groups
@@ -195,18 +187,16 @@ impl TreeKind for Arc<V8Tree> {
             .then_some("the build has no i18n")
     }
 
-    fn contradiction(&self, variant: Option<&str>, flags: TestFlags<'_>) -> Option<String> {
-        self.conflicts.reason(variant, flags)
-    }
-
-    fn query(&self, selectors: &[Selector]) -> Result<RunnerQuery, OwnRunnerError> {
+    /// Returns the question that makes `tools/run-tests.py` list the selected tests.
+    pub fn query(&self, selectors: &[Selector]) -> Result<RunnerQuery, OwnRunnerError> {
         if self.detected.needs_python2() {
             return Err(OwnRunnerError::Python2);
         }
         Ok(own_listing::query(self, selectors))
     }
 
-    fn question(&self, selectors: &[&Selector]) -> Result<RunnerQuery, &'static str> {
+    /// Returns the question whose answer takes the place of our own reading of some suites.
+    pub fn question(&self, selectors: &[&Selector]) -> Result<RunnerQuery, &'static str> {
         if self.build.config.is_none() {
             return Err("that takes a build");
         }
@@ -214,46 +204,19 @@ impl TreeKind for Arc<V8Tree> {
     }
 }
 
-/// Returns the build of an engine that runs a checkout of test262.
-///
-/// People bring V8's expectations and V8's options (`--asan`, `--mode`) along to such a checkout. These mean there what they
-/// mean in V8 9.2 without a build.
-///
-/// # Errors
-/// An unknown `--mode`, or an open quote in `--extra-flags`.
-pub fn assumed_build(options: &Options) -> Result<Build, OpenError> {
-    let build = V8Build::assumed(options, &V9_2)?;
-    effects(
-        options,
-        &Detected::new(&V9_2),
-        &build,
-        &Tables::without_tree(&V9_2),
-    )
-}
-
-/// Returns the build of a runtime that has none of V8's properties, and whose time limits follow rules of its own. Conditions
-/// of expectations can still use `arch`, `mode`, `system` and the other names that no configuration defines.
-///
-/// # Errors
-/// As [`assumed_build`].
-pub fn foreign_build(options: &Options) -> Result<Build, OpenError> {
-    let build = V8Build::assumed(options, &V9_2)?.without_properties();
-    let effects = effects(
-        options,
-        &Detected::new(&V9_2),
-        &build,
-        &Tables::without_tree(&V9_2),
-    )?;
-    Ok(Build {
-        timeout_factor: 1.0,
-        ..effects
-    })
+/// Returns the version whose rules apply, unless the tree has no sign of V8 but the form of its suites.
+fn version(detected: &Detected, rules: &TreeRules) -> Option<String> {
+    if !detected.assumed {
+        return Some(detected.to_string());
+    }
+    let assumed = format!("{detected}: the tree does not state its version");
+    rules.has_product.then_some(assumed)
 }
 
 /// Returns the rules of a version that matter for planning a run.
 fn rules(detected: &Detected, build: &V8Build, has_runner: bool) -> TreeRules {
     let dialect = &detected.dialect;
-    // A tree without any sign of V8, such as one of custom suites, is read by V8's rules but does not follow its habits.
+    // A tree without any sign of V8, such as the demo, is read by V8's rules but does not follow its habits.
     let is_v8 = has_runner || detected.version.is_some() || build.config.is_some();
     let mut conventions = Conventions::empty();
     conventions.set(Conventions::PASSES_SEED, dialect.passes_seed);
@@ -264,6 +227,7 @@ fn rules(detected: &Detected, build: &V8Build, has_runner: bool) -> TreeRules {
         is_v8,
     );
     TreeRules {
+        layout: crate::kind::Layout::V8,
         shell: D8,
         timeout: dialect.timeouts.default,
         slow_factor: dialect.timeouts.slow,
@@ -282,7 +246,6 @@ fn rules(detected: &Detected, build: &V8Build, has_runner: bool) -> TreeRules {
         has_runner,
         has_product: is_v8,
         is_newer: detected.newer,
-        is_assumed: detected.assumed,
         conventions,
     }
 }

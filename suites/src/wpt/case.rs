@@ -302,7 +302,8 @@ impl PreparedTest for WptPrepared {
             rules: context.subtest_rules.clone(),
             process: expectation.outcomes.clone(),
         };
-        let args = args(suite, &context.status_flags, &url);
+        let flags = [&context.variant_flags[..], &context.status_flags].concat();
+        let args = args(suite, &flags, &url);
         Ok(TestCase {
             env: suite.run.build.env.clone(),
             recipe: self.scope.is_some().then(|| Box::new(self.recipe(&url))),

@@ -1,6 +1,6 @@
 //! Runs the Web Platform Tests (WPT) from a checkout, or a part of one, on any runtime.
 //!
-//! The checkout is one [`suite`] of a project, which may have test262 and custom suites too. A file's [`meta`] comments name
+//! The checkout is one [`suite`] of a project. A file's [`meta`] comments name
 //! its scripts and variants. Each [`case`] is one file for the runtime: the driver conf/hosts/wpt.js with the checkout's own
 //! testharness.js and the test. Tests that need more than files get the checkout's [`server`].
 
@@ -14,11 +14,10 @@ use flotilla_os::{PathExt, ReadRoot};
 use self::suite::WptSuite;
 use crate::expectations::StatusFile;
 use crate::files::select::{Origin, Pattern, Selector};
-use crate::kind::{Candidate, Loader, Opened, Opening, RunFacts, TreeKind, Typed};
+use crate::kind::{Candidate, Loader, Opened, Opening, RunFacts, Typed};
 use crate::kit::error::OpenError;
-use crate::kit::options::Options;
 use crate::syntax::glob::Glob;
-use crate::test262::{self, Test262Tree, host_of};
+use crate::test262::host_of;
 
 mod case;
 mod meta;
@@ -35,34 +34,20 @@ pub fn is_root(dir: &Path) -> bool {
     dir.join(HARNESS).is_file()
 }
 
-/// A project with a checkout of WPT.
+/// Opens a checkout of WPT as a suite, in any layout.
 #[derive(Debug)]
-pub struct WptTree {
+pub struct WptLoader {
     run: Arc<RunFacts>,
     checkout: ReadRoot,
-    /// The project's checkout of test262, if it has one too.
-    test262: Option<Test262Tree>,
 }
 
-impl WptTree {
-    /// Reads a project whose checkout is in `dir`, relative to the root.
-    ///
-    /// # Errors
-    /// An option is invalid.
-    pub fn read(options: Options, dir: &Path, has_test262: bool) -> Result<Self, OpenError> {
-        let checkout = options.root.at(normalize(&options.root.join(dir)));
-        let (run, test262) = if has_test262 {
-            let tree = Test262Tree::read(options, false)?;
-            (Arc::clone(tree.facts()), Some(tree))
-        } else {
-            let mut run = test262::facts(options, test262::TIMEOUT_OF_OTHERS)?;
-            run.version = "Web Platform Tests".into();
-            (Arc::new(run), None)
-        };
-        Ok(Self {
-            run,
-            checkout,
-            test262,
+impl WptLoader {
+    /// Returns the loader if `--wpt` names a checkout.
+    pub fn new(run: &Arc<RunFacts>) -> Option<Self> {
+        let dir = run.root().join(run.options.wpt.as_ref()?);
+        Some(Self {
+            checkout: run.root().at(normalize(&dir)),
+            run: Arc::clone(run),
         })
     }
 
@@ -120,19 +105,11 @@ impl WptTree {
     }
 }
 
-impl TreeKind for WptTree {
-    fn facts(&self) -> &Arc<RunFacts> {
-        &self.run
-    }
-
+impl Loader for WptLoader {
     fn selectors(&self, text: &str, suites: &[String]) -> Option<Vec<Selector>> {
-        let of_test262 = self
-            .test262
-            .as_ref()
-            .and_then(|tree| tree.selectors(text, suites));
         let first = text.split('/').next().unwrap_or_default();
-        if of_test262.is_some() || first != SUITE && suites.iter().any(|suite| suite == first) {
-            return of_test262;
+        if first != SUITE && suites.iter().any(|suite| suite == first) {
+            return None;
         }
         let selector = |pattern| Selector {
             text: text.into(),
@@ -143,48 +120,28 @@ impl TreeKind for WptTree {
         let patterns = self.patterns(&self.inside(text)?);
         Some(patterns.into_iter().map(selector).collect())
     }
-}
 
-impl Loader for WptTree {
-    fn recognizes(&self, dir: &Path, name: &str) -> bool {
+    fn recognizes(&self, _: &Path, name: &str) -> bool {
         name == SUITE
-            || self
-                .test262
-                .as_ref()
-                .is_some_and(|tree| tree.recognizes(dir, name))
     }
 
-    fn named_suites(&self) -> Vec<String> {
-        let of_test262 = self.test262.iter().flat_map(Loader::named_suites);
-        of_test262.chain([SUITE.into()]).collect()
-    }
-
-    fn pattern(&self, dir: &Path, name: &str, typed: Typed<'_>) -> Option<Pattern> {
-        if name != SUITE {
-            return self.test262.as_ref()?.pattern(dir, name, typed);
-        }
-        // All that leads into the checkout has its selectors already.
+    /// Returns `None`: all that leads into the checkout has its selectors already.
+    fn pattern(&self, _: &Path, _: &str, _: Typed<'_>) -> Option<Pattern> {
         None
     }
 
-    fn choose(&self, dir: PathBuf, name: &str) -> Result<Option<Candidate<'_>>, OpenError> {
-        if name != SUITE {
-            return self
-                .test262
-                .as_ref()
-                .map_or(Ok(None), |tree| tree.choose(dir, name));
-        }
+    fn choose(&self, _: PathBuf, name: &str) -> Result<Candidate<'_>, OpenError> {
         if !is_root(&self.checkout) {
             return Err(OpenError::NoWpt(
                 self.run.relative(&self.checkout).to_owned(),
             ));
         }
-        Ok(Some(Candidate {
+        Ok(Candidate {
             name: name.to_owned(),
             dir: self.checkout.to_path_buf(),
             needs_build: false,
             also: None,
             open: Box::new(|opening| self.open(opening)),
-        }))
+        })
     }
 }

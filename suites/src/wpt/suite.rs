@@ -1,10 +1,9 @@
 //! A checkout of WPT as a suite.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use flotilla_messages::subtests::split_variant;
-use flotilla_messages::{Program, Service, Trial};
+use flotilla_messages::{Program, Service};
 use flotilla_os::ReadRoot;
 
 use super::case::{WptPrepared, trial};
@@ -13,8 +12,8 @@ use super::server::{self, SERVER};
 use crate::files::select::NameFilter;
 use crate::files::walk::{FoundFile, WalkRules, walk};
 use crate::kind::{
-    Bound, EMPTY, Engine, Needs, PreparedTest, RunFacts, Scoring, Source, SuiteKind, TestError,
-    TestKey, TestRef,
+    Bound, EMPTY, Engine, Needs, PreparedTest, RunFacts, Scoring, Source, SuiteInfo, SuiteKind,
+    TestError, TestKey, TestRef,
 };
 use crate::kit::error::ReadError;
 use crate::test262::{Host, Scope};
@@ -76,6 +75,20 @@ fn scope_of(stem: &str) -> Option<Scope> {
 }
 
 impl SuiteKind for Arc<WptSuite> {
+    fn info(&self) -> SuiteInfo {
+        SuiteInfo {
+            programs: vec![self.program.clone()],
+            directories: vec![self.checkout.to_path_buf()],
+            trials: vec![trial(self)],
+            keeps_lang: true,
+            skipped: self.run.build.skips_other_suites(),
+            sources_choose: true,
+            allows_many_failures: true,
+            scoring: Some(Scoring::BySubtest),
+            ..SuiteInfo::default()
+        }
+    }
+
     fn tests(
         &self,
         enter: &dyn Fn(&str) -> bool,
@@ -96,38 +109,6 @@ impl SuiteKind for Arc<WptSuite> {
             ..WalkRules::all_files()
         };
         walk(&self.checkout, &rules, enter, visit_file, warnings)
-    }
-
-    fn programs(&self) -> Vec<&Program> {
-        vec![&self.program]
-    }
-
-    fn keeps_lang(&self) -> bool {
-        true
-    }
-
-    fn is_predictable(&self) -> bool {
-        false
-    }
-
-    fn sources_choose(&self) -> bool {
-        true
-    }
-
-    fn limits_failures(&self) -> bool {
-        false
-    }
-
-    fn scoring(&self) -> Option<Scoring> {
-        Some(Scoring::BySubtest)
-    }
-
-    fn trials(&self) -> Vec<Trial> {
-        vec![trial(self)]
-    }
-
-    fn directories(&self) -> Vec<PathBuf> {
-        vec![self.checkout.to_path_buf()]
     }
 
     fn source(&self, test: TestRef<'_>) -> Source {

@@ -359,7 +359,7 @@ fn older_versions_have_their_own_order_and_directives() {
             cases.len(),
             cases[0].relative_argv()[3..].to_vec(),
             cases[0].timeout.as_secs(),
-            found.description().dialect,
+            found.description().version.unwrap(),
         )
     };
     let (tests, argv, seconds, dialect) = command(&files(&header(7, 0)));

@@ -634,7 +634,11 @@ fn a_tree_without_a_version_may_use_the_names_of_several() {
     ]);
     let tree = open(&root, &["mjsunit"]);
     assert_eq!(running(&tree), ["mjsunit/a default"]);
-    assert!(tree.description().assumed);
+    assert!(
+        tree.description()
+            .version
+            .is_none_or(|it| it.contains("does not state"))
+    );
 }
 
 #[test]

@@ -129,7 +129,7 @@ fn variants_of_2015_stand_beside_the_suites() {
     let found = found.unwrap();
     let case = found.case(found.entries().next().unwrap().id).unwrap();
     assert_eq!(case.variant_flags, ["--turbo", "--always-opt"]);
-    assert_eq!(found.description().dialect, "V8 5.0 (for 4.7)");
+    assert_eq!(found.description().version.unwrap(), "V8 5.0 (for 4.7)");
 }
 
 #[test]

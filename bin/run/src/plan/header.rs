@@ -36,16 +36,9 @@ pub fn header(products: &Products, parts: HeaderParts) -> RunHeader {
 }
 
 fn build(description: Description, rules: bool) -> BuildHeader {
-    let assumed = if description.assumed {
-        ": the tree does not state its version"
-    } else {
-        ""
-    };
     BuildHeader {
         product: description.has_product.then(|| description.product()),
-        // V8's rules mean nothing in trees that are not V8's.
-        rules: (rules && (description.has_product || !description.assumed))
-            .then(|| format!("{}{assumed}", description.dialect)),
+        rules: description.version.filter(|_| rules),
         build_dir: description.build_dir,
         detected: description.detected,
         engine: description.engine,

@@ -22,10 +22,6 @@ pub(super) fn check(
     names.retain_unmatched(&mut unmatched, |entry| &entry.selector);
     let mut lines = Vec::new();
     for entry in &unmatched {
-        // In a tree that is one suite, the name of a subcommand is taken for a test.
-        if products.is_one_suite() && request.selection.subcommands.contains(&entry.selector) {
-            return Err(PlanError::LateSubcommand(entry.selector.clone()));
-        }
         lines.push(left_out::no_test(entry));
     }
     let (not_excluded, idle) = products.idle_exclusions();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use flotilla_messages::history_key;
 use flotilla_report::record::{RecordStore, RunRef};
 use flotilla_suites::{
-    ChangedFiles, FilterFacts, Options, TestFilter, TestProperty, TreeFeatures, Wanted,
+    ChangedFiles, FilterFacts, Layout, Options, TestFilter, TestProperty, Wanted,
 };
 
 use super::error::PlanError;
@@ -51,7 +51,7 @@ pub(super) fn recall_in(setup: &TreeSetup, request: &Request) -> Result<Arc<Reca
             None => last_run(setup, request)?,
         });
     }
-    if selection.flaky_from_history && TreeFeatures::at(&setup.root).marks_flaky_tests {
+    if selection.flaky_from_history && request.subject.layout() == Layout::Node {
         recalled.flaky = flaky_names(setup, request)?;
     }
     Ok(Arc::new(recalled))

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use flotilla_os::ReadRoot;
 use flotilla_suites::{
-    Description, FlakyTests, Listings, NodeOptions, Options, Products, Repeats, Shell, Tree,
-    TreeFeatures, Warming,
+    Description, FlakyTests, Layout, Listings, NodeOptions, Options, Products, Repeats, Shell,
+    Tree, Warming,
 };
 
 use super::commands::command_runner;
@@ -221,7 +221,7 @@ fn node_options(request: &Request) -> NodeOptions {
         by_module: !request.outputs.files.conformance.is_empty(),
         ..NodeOptions::default()
     };
-    if !TreeFeatures::at(&subject.root).takes_node_options {
+    if subject.layout() != Layout::Node {
         return of_any_tree;
     }
     NodeOptions {

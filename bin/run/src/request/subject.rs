@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use flotilla_suites::Layout;
+
 use super::option_list::{OptionList, Value};
 
 /// The value of `--shell` for the built-in shell.
@@ -68,6 +70,11 @@ pub struct Builds {
 }
 
 impl Subject {
+    /// Returns the layout of the tree.
+    pub fn layout(&self) -> Layout {
+        Layout::at(&self.root, self.test_root.as_deref())
+    }
+
     /// Returns the options that decide which settings are read and where, apart from the root. The tree's settings cannot
     /// give these.
     pub(super) fn options_of_sources(&self) -> OptionList {

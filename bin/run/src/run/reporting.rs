@@ -8,7 +8,9 @@ use std::sync::Arc;
 use flotilla_messages::{Cases, Event, EventKind, Reporter, TestReport, Warmth};
 use flotilla_report::record::{Encoder, RunInfo};
 use flotilla_report::{Context, FailedFiles, ProgressStyle, ReportError, Rerun, Scorer};
-use flotilla_suites::{Conventions, Products, Scoring, Shard, Tree, Warming, has_suite};
+use flotilla_suites::{
+    Conventions, Layout, Products, Scoring, Shard, Tree, Warming, has_suite, is_test262,
+};
 
 use super::context::RunContext;
 use crate::helper_commands;
@@ -71,14 +73,8 @@ pub(super) fn report_context(
     } else {
         "shell"
     };
-    let descriptions = plan.products.descriptions();
     let mut project = None;
-    if subject.test262.is_some()
-        || subject.wpt.is_some()
-        || descriptions
-            .iter()
-            .all(|build| build.has_only_custom_suites)
-    {
+    if subject.layout() == Layout::Plain && !is_test262(&subject.root) {
         project = Some(
             subject
                 .root

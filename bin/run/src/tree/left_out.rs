@@ -10,7 +10,7 @@ use flotilla_messages::{Event, EventKind, ExitCode, Omission, Reporter, SkippedT
 use flotilla_os::ReadRoot;
 use flotilla_report::Console;
 use flotilla_report::format::{clause, counted};
-use flotilla_suites::{Products, TreeFeatures, Unmatched, default_test_root};
+use flotilla_suites::{Products, Unmatched, default_test_root, guide};
 
 use crate::request::{Selection, Subject};
 
@@ -28,7 +28,7 @@ pub fn test_root(subject: &Subject) -> PathBuf {
     let root = &subject.root;
     match (&subject.test_root, &subject.test262) {
         (Some(dir), _) => root.join(dir),
-        (None, Some(checkout)) if TreeFeatures::at(root).guide.is_none() => checkout.join("test"),
+        (None, Some(checkout)) if guide(root).is_none() => checkout.join("test"),
         (None, _) => root.join(default_test_root(root)),
     }
 }

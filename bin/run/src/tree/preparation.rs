@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use flotilla_messages::{ExitCode, with_bytes_shown};
 use flotilla_os::process::scratch::short_temp_dir;
 use flotilla_os::{PathExt, ReadRoot};
-use flotilla_suites::TreeFeatures;
+use flotilla_suites::Layout;
 
 use crate::request::Invocation;
 
@@ -92,11 +92,11 @@ pub fn temp_dir(
     invocation: &Invocation,
     root: &ReadRoot,
 ) -> Result<Option<PathBuf>, PreparationError> {
-    let features = TreeFeatures::at(root);
+    let layout = Layout::at(root, None);
     let path = match &invocation.temp_dir {
         Some(named) => named.clone(),
-        None if features.supplies_temp_dirs => short_temp_dir(),
-        None if !features.needs_temp_dir => return Ok(None),
+        None if layout == Layout::Node => short_temp_dir(),
+        None if layout == Layout::V8 => return Ok(None),
         None => {
             // A test that needs the directory would fail as if its engine were broken.
             let path = std::env::temp_dir();

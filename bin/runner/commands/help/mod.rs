@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use clap::Command;
 use flotilla_messages::ExitCode;
 use flotilla_messages::nearest::{hint, nearest};
-use flotilla_suites::{TreeFeatures, find_root};
+use flotilla_suites::find_root;
 
 use super::error::CommandError;
 use super::output::print;
@@ -54,7 +54,7 @@ fn for_tree(words: &[OsString]) -> String {
     let root = value_among(words, "--root")
         .map(PathBuf::from)
         .or_else(|| find_root(&std::env::current_dir().ok()?));
-    let topic = root.and_then(|root| TreeFeatures::at(&root).guide);
+    let topic = root.and_then(|root| flotilla_suites::guide(&root));
     MAIN.replace("{guide}\n", topic.and_then(guide).unwrap_or(START))
 }
 

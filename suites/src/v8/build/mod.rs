@@ -12,6 +12,7 @@ use super::runner_source::{Key, Keys, build_keys, unbuilt_variables};
 use crate::expectations::Variable;
 use crate::kind::Mode;
 use crate::kit::error::OpenError;
+use crate::kit::host_arch;
 use crate::kit::options::{Options, Shell};
 
 mod config;
@@ -21,7 +22,6 @@ mod locate;
 mod tests;
 pub mod variables;
 
-pub use crate::kit::host_arch;
 pub use locate::config_of;
 
 /// Status variables that the configurations of classic trees do not contain. There, they are set by options of the
@@ -108,23 +108,6 @@ impl V8Build {
             });
         }
         Self::from_options(options, dialect, &keys)
-    }
-
-    /// Returns the build that is assumed for an engine from outside of V8's trees.
-    ///
-    /// # Errors
-    /// An unknown `--mode`.
-    pub fn assumed(options: &Options, dialect: &Dialect) -> Result<Self, OpenError> {
-        Self::from_options(options, dialect, &build_keys(&options.root, dialect))
-    }
-
-    /// Returns the build without any of the properties that V8's configurations state.
-    pub fn without_properties(self) -> Self {
-        Self {
-            variables: BTreeMap::new(),
-            keys: Vec::new(),
-            ..self
-        }
     }
 
     /// Creates the build that a configuration describes.
@@ -229,7 +212,7 @@ impl V8Build {
             None | Some("release") => Mode::Release,
             Some("debug") => Mode::Debug,
             Some(other) if dialect.layout == Layout::PerMode => classic_mode(other)?,
-            Some(other) => return Err(unknown_mode(other)),
+            Some(other) => return Err(Mode::unknown(other)),
         };
         Ok(Self::with_mode(options, dialect, keys, mode))
     }
@@ -314,7 +297,7 @@ impl V8Build {
         let mode = match classic_mode(stated)? {
             // Later versions read from the configuration that a release build has checks.
             Mode::TryRelease | Mode::SlowRelease if dialect.build.dchecks == Dchecks::Mode => {
-                return Err(unknown_mode(stated));
+                return Err(Mode::unknown(stated));
             }
             mode => mode,
         };
@@ -496,13 +479,4 @@ pub fn classic_mode(name: &str) -> Result<Mode, OpenError> {
                 Mode::CLASSIC.map(Mode::label).join(", ")
             ),
         })
-}
-
-/// Returns the error for an unknown mode in a tree that is not classic (V8 6.6 or later).
-pub fn unknown_mode(mode: &str) -> OpenError {
-    OpenError::Option {
-        option: "--mode",
-        value: mode.into(),
-        reason: "expected debug or release".into(),
-    }
 }

@@ -499,7 +499,7 @@ mod tests {
             random_seed: 7,
             ..Default::default()
         };
-        crate::v8::V8Tree::read(options, false).unwrap().run
+        crate::v8::V8Tree::read(options).unwrap().run
     }
 
     fn shown(tests: &[ListedTest]) -> Vec<String> {

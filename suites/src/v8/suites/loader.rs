@@ -62,8 +62,14 @@ impl Loader for Arc<V8Tree> {
         pattern_for(self.rules(name)?, dir, typed)
     }
 
-    fn choose(&self, dir: PathBuf, name: &str) -> Result<Option<Candidate<'_>>, OpenError> {
-        Ok(self.rules(name).map(|rules| Candidate {
+    fn choose(&self, dir: PathBuf, name: &str) -> Result<Candidate<'_>, OpenError> {
+        let rules = self
+            .rules(name)
+            .ok_or_else(|| OpenError::UnsupportedSuite {
+                name: name.to_owned(),
+                known: Vec::new(),
+            })?;
+        Ok(Candidate {
             name: name.to_owned(),
             needs_build: rules.shell != D8,
             also: self.also(rules, &dir),
@@ -77,7 +83,7 @@ impl Loader for Arc<V8Tree> {
                 }
                 .open()
             }),
-        }))
+        })
     }
 }
 

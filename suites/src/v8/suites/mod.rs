@@ -22,8 +22,8 @@ use super::tree::PYTHON;
 use crate::files::select::NameFilter;
 use crate::files::walk::{FileKey, FoundFile, WalkRules, walk};
 use crate::kind::{
-    Bound, CaseContext, EMPTY, Engine, Needs, OwnTest, PreparedTest, RunFacts, Source, SuiteKind,
-    TestError, TestKey, TestRef, VariantChoice,
+    Bound, CaseContext, EMPTY, Engine, Needs, OwnTest, PreparedTest, RunFacts, Source, SuiteInfo,
+    SuiteKind, TestError, TestKey, TestRef, VariantChoice,
 };
 use crate::kit::cause::Cause;
 use crate::kit::error::ReadError;
@@ -226,6 +226,24 @@ fn use_last_dir(mut found: Vec<(String, FileKey)>, staging_once: bool) -> Vec<(S
 }
 
 impl SuiteKind for Arc<V8Suite> {
+    fn info(&self) -> SuiteInfo {
+        let common = self.needs_its_program().then_some(&self.program);
+        let others = self.programs.iter().map(|(_, program)| program);
+        let places = self.test_dirs.iter().chain([&self.dir]);
+        let checks_only_d8 = self.tree.dialect().predictable == Predictable::PositiveOnD8;
+        SuiteInfo {
+            variants: self.variants.clone(),
+            programs: common.into_iter().chain(others).cloned().collect(),
+            directories: places.map(|place| place.path().to_owned()).collect(),
+            is_unpredictable: checks_only_d8 && !self.is_on_d8(),
+            sources_choose: self.has_frontmatter(),
+            // test262 has two phases and two directories.
+            is_listed_twice: self.has_frontmatter(),
+            may_lack_data: true,
+            ..SuiteInfo::default()
+        }
+    }
+
     fn tests(
         &self,
         enter: &dyn Fn(&str) -> bool,
@@ -242,32 +260,8 @@ impl SuiteKind for Arc<V8Suite> {
         }
     }
 
-    fn variants(&self) -> &VariantChoice {
-        &self.variants
-    }
-
-    fn programs(&self) -> Vec<&Program> {
-        let common = self.needs_its_program().then_some(&self.program);
-        common
-            .into_iter()
-            .chain(self.programs.iter().map(|(_, program)| program))
-            .collect()
-    }
-
     fn runs(&self, test: TestKey, program: &Program) -> bool {
         self.program_of(test) == program
-    }
-
-    fn is_predictable(&self) -> bool {
-        self.tree.dialect().predictable != Predictable::PositiveOnD8 || self.is_on_d8()
-    }
-
-    fn sources_choose(&self) -> bool {
-        self.has_frontmatter()
-    }
-
-    fn may_lack_data(&self) -> bool {
-        true
     }
 
     fn unlisted(&self, name: &str) -> Option<Cause> {
@@ -298,11 +292,6 @@ impl SuiteKind for Arc<V8Suite> {
         };
         let cause = Cause::new(format!("the suite excludes {part}{because}"));
         Some(cause.found_in(self.run.root(), &self.config_file(), "", part))
-    }
-
-    fn directories(&self) -> Vec<PathBuf> {
-        let places = self.test_dirs.iter().chain([&self.dir]);
-        places.map(|place| place.path().to_owned()).collect()
     }
 
     fn source(&self, test: TestRef<'_>) -> Source {

@@ -1,155 +1,143 @@
-//! The kinds of trees and suites. Nothing else in `plan` names one.
+//! Finds out which layout a tree has, and reads it. Nothing else outside their own modules names V8 or Node.js.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use flotilla_messages::case::normalize;
 use flotilla_os::PathExt;
 
-use crate::custom::CustomLoader;
-use crate::kind::{Loader, RunFacts, TreeKind, any_suite};
-use crate::kit::error::OpenError;
+use crate::files::select::Selector;
+use crate::kind::{Layout, Loader, RunFacts, RunnerQuery, TestFlags, any_suite};
+use crate::kit::error::{OpenError, OwnRunnerError, ReadError};
 use crate::kit::options::Options;
 use crate::node::NodeTree;
-use crate::test262::Test262Tree;
 use crate::v8::V8Tree;
-use crate::wpt::WptTree;
-use crate::{custom, node, test262, v8, wpt};
+use crate::{custom, node, plain, test262, v8, wpt};
 
 /// The file with which users describe a suite that no other kind recognizes.
 pub const SUITE_FILE: &str = custom::FILE;
-
-/// The kinds of the suites in one tree.
-#[derive(Debug)]
-pub struct Kinds {
-    /// The kind of the tree itself.
-    pub own: Box<dyn TreeKind>,
-    custom: CustomLoader,
-    /// Whether all suites of the tree are custom ones.
-    pub has_only_custom_suites: bool,
-}
-
-impl Kinds {
-    /// Reads the tree and the build that the options select.
-    ///
-    /// # Errors
-    /// A problem with the options, the build's configuration or the tree's tables.
-    pub fn read(mut options: Options) -> Result<Self, OpenError> {
-        options.root = options.root.at(normalize(&options.root));
-        options
-            .test_root
-            .get_or_insert_with(|| default_test_root(&options.root).into());
-        let test_root = options.test_root();
-        if custom::is_suite(&test_root, "") && test_root != *options.root {
-            return Err(OpenError::Suite {
-                file: test_root.join(SUITE_FILE),
-                reason: "this directory is taken for the one that contains the suites, so it cannot be a suite itself".into(),
-            });
-        }
-        let is_suite_itself = options.test_root.as_deref() == Some(Path::new(""));
-        // Node has a part of WPT, which `--wpt` may name. The tree then counts as a project like any other.
-        let is_native =
-            node::is_root(&options.root) || !is_suite_itself && any_suite(&test_root, is_v8_suite);
-        let has_own_runner = is_native && options.wpt.is_none();
-        if has_own_runner && let Some(dir) = &options.test262 {
-            return Err(OpenError::Option {
-                option: "--test262",
-                value: dir.display().to_string(),
-                reason: "the trees of V8 and Node.js take no further checkout; name it with --root"
-                    .into(),
-            });
-        }
-        let has_test262 = options.test262.is_some() || test262::is_root(&options.root);
-        let has_custom_suites =
-            !options.gtest.is_empty() || any_suite(&test_root, custom::is_suite);
-        let has_only_custom_suites =
-            has_custom_suites && !has_own_runner && !has_test262 && options.wpt.is_none();
-        // V8 comes last: Node has files called `testcfg.py` too, and custom suites may use V8's variants and builds.
-        let own: Box<dyn TreeKind> = if let Some(dir) = options.wpt.clone() {
-            Box::new(WptTree::read(options, &dir, has_test262)?)
-        } else if node::is_root(&options.root) {
-            Box::new(NodeTree::read(options)?)
-        } else if has_test262 {
-            Box::new(Test262Tree::read(options, !has_custom_suites)?)
-        } else {
-            Box::new(Arc::new(V8Tree::read(options, has_only_custom_suites)?))
-        };
-        let run = Arc::clone(own.facts());
-        Ok(Self {
-            own,
-            custom: CustomLoader::new(run)?,
-            has_only_custom_suites,
-        })
-    }
-
-    /// Returns the facts that all tests of the run share.
-    pub fn run(&self) -> &Arc<RunFacts> {
-        self.own.facts()
-    }
-
-    /// Returns the loaders in the order in which they are tried for a directory. A `suite.toml` comes before the built-in rules
-    /// for a suite of that name.
-    pub fn loaders(&self) -> [&dyn Loader; 2] {
-        [&self.custom, &*self.own]
-    }
-
-    /// Returns the loader that recognizes a directory as the suite called `name`.
-    pub fn loader(&self, dir: &Path, name: &str) -> Option<&dyn Loader> {
-        self.loaders()
-            .into_iter()
-            .find(|loader| loader.recognizes(dir, name))
-    }
-}
-
 /// The file with the settings of a tree. It marks a root.
 pub const SETTINGS_FILE: &str = "runner.toml";
 
-/// What a command line must know about a tree before it is opened.
-#[derive(Clone, Copy, Debug)]
-pub struct TreeFeatures {
-    /// Whether [`NodeOptions`](crate::NodeOptions) and the variables of Node's runner have a meaning in the tree.
-    pub takes_node_options: bool,
-    /// Whether the tree's tests can be marked FLAKY.
-    pub marks_flaky_tests: bool,
-    /// Whether each test gets a temporary directory, even if no option says where.
-    pub supplies_temp_dirs: bool,
-    /// Whether the tree's tests may need the machine's temporary directory. V8's runner does not look at it.
-    pub needs_temp_dir: bool,
-    /// Whether the tree is somebody's own project, and not a checkout of V8, Node.js or test262.
-    pub is_project: bool,
-    /// The topic of `runner help` for the suites that the tree has without any settings; `None` if it has none.
-    pub guide: Option<&'static str>,
+impl Layout {
+    /// Returns the layout of the tree in `root`. `test_root` is the value of `--test-root`.
+    ///
+    /// Only the tree's own files count: no other option, no build and no further suite changes it.
+    pub fn at(root: &Path, test_root: Option<&Path>) -> Self {
+        let test_root = root.join(test_root.unwrap_or(default_test_root(root).as_ref()));
+        // Node has files called `testcfg.py` too.
+        if node::is_root(root) {
+            Self::Node
+        } else if v8::is_root(root) || test_root != root && any_suite(&test_root, is_v8_suite) {
+            Self::V8
+        } else {
+            Self::Plain
+        }
+    }
 }
 
-impl TreeFeatures {
-    /// Looks at the tree in `root`.
-    pub fn at(root: &Path) -> Self {
-        let is_node = node::is_root(root);
-        let test_root = root.join(default_test_root(root));
-        let native = if is_node {
-            Some("node")
-        } else if test262::is_root(root) {
-            Some("test262")
-        } else {
-            (test_root != root && any_suite(&test_root, is_v8_suite)).then_some("v8")
-        };
-        Self {
-            takes_node_options: is_node,
-            marks_flaky_tests: is_node,
-            supplies_temp_dirs: is_node,
-            needs_temp_dir: native != Some("v8"),
-            is_project: native.is_none(),
-            guide: native.or_else(|| any_suite(&test_root, custom::is_suite).then_some("suites")),
+/// A layout that was read for one run, with its build.
+#[derive(Debug)]
+pub enum Checkout {
+    Plain(Arc<RunFacts>),
+    V8(Arc<V8Tree>),
+    Node(NodeTree),
+}
+
+impl Checkout {
+    /// Reads the layout and the build that the options select.
+    ///
+    /// # Errors
+    /// A problem with the options, the build's configuration or the tree's tables.
+    pub fn read(options: Options) -> Result<Self, OpenError> {
+        Ok(
+            match Layout::at(&options.root, options.test_root.as_deref()) {
+                Layout::V8 => Self::V8(Arc::new(V8Tree::read(options)?)),
+                Layout::Node => Self::Node(NodeTree::read(options)?),
+                Layout::Plain => {
+                    if options.outdir != Options::default().outdir && options.shell_dir.is_none() {
+                        let dir = options.root.join(&options.outdir);
+                        options.root.list(&dir).map_err(ReadError::at(&dir))?;
+                    }
+                    Self::Plain(Arc::new(plain::facts(options)?))
+                }
+            },
+        )
+    }
+
+    /// Returns the facts that all tests of the run share.
+    pub fn facts(&self) -> &Arc<RunFacts> {
+        match self {
+            Self::Plain(run) => run,
+            Self::V8(tree) => &tree.run,
+            Self::Node(tree) => &tree.run,
+        }
+    }
+
+    /// Returns the loader of the checkout's own suites.
+    pub fn loader(&self) -> Option<&dyn Loader> {
+        match self {
+            Self::Plain(_) => None,
+            Self::V8(tree) => Some(tree),
+            Self::Node(tree) => Some(tree),
+        }
+    }
+
+    /// Returns the checkout as one of V8, which alone has tables that can be misread, and flags that contradict each other.
+    pub fn v8(&self) -> Option<&V8Tree> {
+        match self {
+            Self::V8(tree) => Some(tree),
+            Self::Plain(_) | Self::Node(_) => None,
+        }
+    }
+
+    /// Returns why the engine refuses these flags in this variant, if it does. The test is then expected to fail.
+    pub fn contradiction(&self, variant: Option<&str>, flags: TestFlags<'_>) -> Option<String> {
+        self.v8()?.conflicts.reason(variant, flags)
+    }
+
+    /// Returns the question that makes the checkout's own runner list the selected tests.
+    ///
+    /// # Errors
+    /// The checkout has no runner that can be asked.
+    pub fn query(&self, selectors: &[Selector]) -> Result<RunnerQuery, OwnRunnerError> {
+        match self {
+            Self::Plain(_) => Err(OwnRunnerError::Missing),
+            Self::V8(tree) => tree.query(selectors),
+            Self::Node(tree) => Ok(tree.query()),
+        }
+    }
+
+    /// Returns the question whose answer takes the place of our own reading, for the suites of these selectors. The
+    /// runner lists at least the selected tests, and leaves shards and filters to the planner.
+    ///
+    /// # Errors
+    /// Why the runner cannot answer in this run, in words for users.
+    pub fn question(&self, selectors: &[&Selector]) -> Result<RunnerQuery, &'static str> {
+        match self {
+            Self::Plain(_) => Err("the tree has no runner"),
+            Self::V8(tree) => tree.question(selectors),
+            Self::Node(tree) => tree.question(selectors),
+        }
+    }
+}
+
+/// Returns the topic of `runner help` for the suites that a tree has without any settings; `None` if it has none.
+pub fn guide(root: &Path) -> Option<&'static str> {
+    match Layout::at(root, None) {
+        Layout::Node => Some("node"),
+        Layout::V8 => Some("v8"),
+        Layout::Plain if test262::is_root(root) => Some(test262::SUITE),
+        Layout::Plain => {
+            any_suite(&root.join(default_test_root(root)), custom::is_suite).then_some("suites")
         }
     }
 }
 
 /// Returns the nearest directory, from `start` upwards, that has a [`SETTINGS_FILE`] or suites of any kind.
 pub fn find_root(start: &Path) -> Option<PathBuf> {
-    let is_root = |dir: &&Path| {
-        dir.join(SETTINGS_FILE).symlink_metadata().is_ok() || TreeFeatures::at(dir).guide.is_some()
-    };
+    let is_root =
+        |dir: &&Path| dir.join(SETTINGS_FILE).symlink_metadata().is_ok() || guide(dir).is_some();
     start.ancestors().find(is_root).map(Path::to_path_buf)
 }
 

@@ -1,0 +1,133 @@
+//! A project: a layout, and the suites in it.
+//!
+//! The [layout](super::layout) provides the build, the variants and the groups. A checkout of V8 or Node.js has suites of
+//! its own. test262, WPT and the suites of a `suite.toml` can be in any layout, and know nothing of each other.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use flotilla_messages::case::normalize;
+
+use super::layout::{Checkout, default_test_root};
+use crate::custom::{self, CustomLoader};
+use crate::kind::{Layout, Loader, RunFacts};
+use crate::kit::error::OpenError;
+use crate::kit::options::Options;
+use crate::test262::{self, Test262Loader};
+use crate::wpt::{self, WptLoader};
+
+/// A project, read for one run. None of its suites is open yet.
+#[derive(Debug)]
+pub struct Project {
+    /// The facts that all tests of the run share.
+    pub run: Arc<RunFacts>,
+    /// The layout, with its build.
+    pub checkout: Checkout,
+    /// The suites that options name. They need no directory among the others.
+    pub named_suites: Vec<String>,
+    /// A line for each of the checkout's own suites that one of these replaces.
+    pub replacements: Vec<String>,
+    custom: CustomLoader,
+    test262: Option<Test262Loader>,
+    wpt: Option<WptLoader>,
+}
+
+impl Project {
+    /// Reads the project and the build that the options select.
+    ///
+    /// # Errors
+    /// A problem with the options, the build's configuration or the tree's tables, or two suites have the same name.
+    pub fn read(mut options: Options) -> Result<Self, OpenError> {
+        options.root = options.root.at(normalize(&options.root));
+        options
+            .test_root
+            .get_or_insert_with(|| default_test_root(&options.root).into());
+        let test_root = options.test_root();
+        if custom::is_suite(&test_root, "") && test_root != *options.root {
+            return Err(OpenError::Suite {
+                file: test_root.join(custom::FILE),
+                reason: "this directory is taken for the one that contains the suites, so it cannot be a suite itself".into(),
+            });
+        }
+        let checkout = Checkout::read(options)?;
+        let run = Arc::clone(checkout.facts());
+        let mut project = Self {
+            custom: CustomLoader::new(Arc::clone(&run)),
+            test262: Test262Loader::new(&run),
+            wpt: WptLoader::new(&run),
+            named_suites: Vec::new(),
+            replacements: Vec::new(),
+            checkout,
+            run,
+        };
+        if project.test262.is_some() {
+            project.add_named_suite(test262::SUITE, "--test262")?;
+        }
+        if project.wpt.is_some() {
+            project.add_named_suite(wpt::SUITE, "--wpt")?;
+        }
+        for name in project.custom.binary_names() {
+            project.add_named_suite(&name, GTEST)?;
+        }
+        Ok(project)
+    }
+
+    /// Adds the suite that an option names.
+    fn add_named_suite(&mut self, name: &str, option: &'static str) -> Result<(), OpenError> {
+        let dir = self.run.test_root.join(name);
+        let shown = self.run.relative(&dir);
+        let own_suites = self.checkout.loader();
+        let is_own = dir.is_dir() && own_suites.is_some_and(|own| own.recognizes(&dir, name));
+        let clash = |other: String| OpenError::SameName {
+            name: name.to_owned(),
+            option,
+            other,
+        };
+        if self.named_suites.iter().any(|known| known == name) {
+            return Err(clash("another option".into()));
+        }
+        // Somebody who names tests along with a binary wants those of the binary.
+        let may_hide = option == GTEST && !self.run.options.tests.is_empty();
+        if custom::is_suite(&dir, name) && !may_hide {
+            return Err(clash(shown.join(custom::FILE).display().to_string()));
+        }
+        if is_own && option == GTEST && !may_hide {
+            return Err(clash(shown.display().to_string()));
+        }
+        if is_own && option != GTEST {
+            let line = format!("{option} replaces the suite in {}", shown.display());
+            self.replacements.push(line);
+        }
+        self.named_suites.push(name.to_owned());
+        Ok(())
+    }
+
+    /// Returns the loaders in the order in which they are tried. A `suite.toml` comes before the checkout's own rules for a
+    /// suite of that name.
+    pub fn loaders(&self) -> impl Iterator<Item = &dyn Loader> {
+        let loaders: [Option<&dyn Loader>; 4] = [
+            self.test262.as_ref().map(|loader| loader as _),
+            self.wpt.as_ref().map(|loader| loader as _),
+            Some(&self.custom),
+            self.checkout.loader(),
+        ];
+        loaders.into_iter().flatten()
+    }
+
+    /// Returns the loader that recognizes a directory as the suite called `name`.
+    pub fn loader(&self, dir: &Path, name: &str) -> Option<&dyn Loader> {
+        self.loaders().find(|loader| loader.recognizes(dir, name))
+    }
+
+    /// Whether all suites are those of a `suite.toml` or of `--gtest`.
+    pub fn has_only_custom_suites(&self) -> bool {
+        self.run.rules.layout == Layout::Plain && self.test262.is_none() && self.wpt.is_none()
+    }
+
+    /// Returns the names at the top of the project's test262, with which entries of lists may begin.
+    pub fn test262_dirs(&self) -> Vec<String> {
+        self.test262.iter().flat_map(Test262Loader::dirs).collect()
+    }
+}
+
+const GTEST: &str = "--gtest";
