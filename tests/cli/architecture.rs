@@ -95,18 +95,27 @@ fn runner_names_the_crates_for_linux_in_one_folder() {
 }
 
 #[test]
-fn one_file_of_plan_names_the_kinds_of_suites() {
+fn only_the_project_and_its_layout_name_the_kinds_of_suites() {
     let folders = ["suites/src/kind", "suites/src/plan"];
     let words = [
         "crate::custom",
         "crate::node",
         "crate::test262",
         "crate::v8",
+        "crate::wpt",
+        "\"test262\"",
+        "\"d8\"",
+        "\"infra_staging\"",
     ];
-    assert_eq!(
-        uses(&folders, &words, &["suites/src/plan/kinds.rs"]),
-        [""; 0]
-    );
+    let allowed = ["suites/src/plan/layout.rs", "suites/src/plan/project.rs"];
+    assert_eq!(uses(&folders, &words, &allowed), [""; 0]);
+}
+
+#[test]
+fn only_the_detection_of_layouts_imports_v8() {
+    let words = ["crate::v8", " v8,", " v8}"];
+    let allowed = ["suites/src/v8", "suites/src/plan/layout.rs"];
+    assert_eq!(uses(&["suites/src"], &words, &allowed), [""; 0]);
 }
 
 #[test]

@@ -24,6 +24,7 @@ mod finding;
 mod golden;
 mod history;
 mod live;
+mod neighbours;
 mod node;
 mod options;
 mod order;

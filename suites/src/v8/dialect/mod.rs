@@ -28,6 +28,7 @@ pub use rules::{
 pub use suite_rules::{
     Directives, Judging, Listing, NamedBy, Part, SuiteRules, SuiteVariants, Suites,
 };
+#[cfg(test)]
 pub use versions::V9_2;
 
 #[cfg(test)]
