@@ -3,9 +3,8 @@
 use std::str::FromStr;
 
 use flotilla_messages::nearest::{hint, nearest};
+use flotilla_options::{Declared, Item, in_files};
 use toml::{Table, Value};
-
-use super::{Declared, Item, all};
 
 /// The prefix of our environment variables.
 pub const PREFIX: &str = "FLOTILLA_";
@@ -86,7 +85,7 @@ impl SettingKey {
         let name = parts.next()?;
         let section = sections.iter().find(|section| same(section.name, name))?;
         let key = parts.next()?;
-        let option = all(section.options)
+        let option = in_files(section.options)
             .into_iter()
             .find(|option| same(&option.key(), key))?;
         let entry = match parts.next() {
@@ -204,7 +203,7 @@ fn names(sections: &[Section], name: impl Fn(&str, &str) -> String) -> Vec<Strin
     let mut names = Vec::new();
     for section in sections {
         names.extend(
-            all(section.options)
+            in_files(section.options)
                 .iter()
                 .map(|option| name(section.name, &option.key())),
         );

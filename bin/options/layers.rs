@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::nearest::{hint, nearest};
 use flotilla_messages::with_bytes_shown;
+use flotilla_options::{Item, Rule, all};
 use serde::de::DeserializeOwned;
 use toml::{Table, Value};
 
 use super::key::{PREFIX, Section, SettingError, SettingKey, hint_for, variables};
-use super::{Item, Rule, all};
 
 /// One source of settings. It was read into its types before, so that errors have a place: the crate `config` reports
 /// none.

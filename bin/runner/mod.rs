@@ -20,6 +20,7 @@ use std::ffi::OsString;
 use clap::ArgMatches;
 use clap::error::ErrorKind;
 use flotilla_messages::ExitCode;
+use flotilla_options::{Declares, all};
 use flotilla_os::explain_thread_panics;
 use flotilla_os::stdio::keep_descriptors;
 use flotilla_run::request::Environment;
@@ -27,7 +28,6 @@ use log::LevelFilter;
 
 use self::args::settings::Settings;
 use self::commands::{help, subcommand};
-use crate::options::{Declares, all};
 use crate::{helper_process, manual};
 
 /// Runs a command line, given without the program's name.

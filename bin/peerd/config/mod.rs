@@ -9,15 +9,16 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use flotilla_net::discovery::{Interfaces, Network};
+use flotilla_net::host;
 use flotilla_net::trust::identity::Home;
+use flotilla_options::all;
 use serde::Deserialize;
 use settings::{Discovery, SECTIONS};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 use toml::Table;
 
-use crate::options::{ConfigError, SettingError, SettingKey, all, environment, lay, read};
-use flotilla_net::host;
+use crate::options::{ConfigError, SettingError, SettingKey, environment, lay, read};
 
 pub use settings::{Log, Settings, Web, Work};
 

@@ -8,15 +8,16 @@ use std::time::Duration;
 
 use flotilla_daemon::UdpSettings;
 use flotilla_messages::Extent;
+use flotilla_net::host;
 use flotilla_net::trust::Policy;
+use flotilla_options::{Declares, options};
 use flotilla_sandbox::confine::JobNetwork;
 use flotilla_sandbox::limits::JobLimits;
 use log::LevelFilter;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::options::{Declares, Entries, Section};
-use flotilla_net::host;
+use crate::options::{Entries, Section};
 
 /// All sections of `peerd.toml`.
 pub const SECTIONS: &[Section] = &[
@@ -530,7 +531,7 @@ mod tests {
     fn known() -> Vec<(String, Vec<String>)> {
         let mut table = toml::Table::new();
         for Section { name, options, .. } in SECTIONS {
-            let keys = crate::options::all(options)
+            let keys = flotilla_options::all(options)
                 .into_iter()
                 .map(|option| (option.key(), true.into()));
             table.insert((*name).to_owned(), toml::Value::Table(keys.collect()));

@@ -5,11 +5,10 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use flotilla_messages::SshHost;
+use flotilla_options::{heading, options};
 use flotilla_run::request::{Checked, RemoteUrl};
 use flotilla_suites::split_words;
 use flotilla_suites::syntax::shlex::SplitError;
-
-use super::help::heading;
 
 options! {
     /// The options.

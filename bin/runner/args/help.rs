@@ -2,23 +2,9 @@
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, Command};
+use flotilla_options::Declared;
 
-use crate::options::{Declared, upper};
-
-/// The headings of `--help`. They group options for the reader, and mean nothing else.
-pub mod heading {
-    pub const REPEATS: &str = "Repeats and reruns";
-    pub const BISECTION: &str = "Bisection";
-    pub const LISTING: &str = "Listing";
-    pub const REPORTS: &str = "Reports";
-    pub const SPECIAL_RUNS: &str = "Special runs";
-    pub const OUTPUT: &str = "Output";
-    pub const OTHER_MACHINES: &str = "Other machines";
-    pub const SELECTION: &str = "Test selection";
-    pub const OLD: &str = "Compatibility with V8's and Node's runners";
-    pub const TREE: &str = "Tree and engine";
-    pub const EXECUTORS: &str = "ssh, Slurm and Remote Execution";
-}
+use crate::options::upper;
 
 /// The end of `runner --help-all`. The manual page keeps only lines that begin with a blank, and empty ones.
 pub const AFTER_HELP: &str = "\

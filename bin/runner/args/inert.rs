@@ -2,8 +2,7 @@
 //! and say once what to write instead.
 
 use clap::{Arg, ArgAction, ArgMatches, Command, FromArgMatches};
-
-use super::help::heading;
+use flotilla_options::heading;
 
 /// An option without effect.
 #[derive(Clone, Copy, Debug, PartialEq)]

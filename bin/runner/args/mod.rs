@@ -16,11 +16,12 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::{ArgAction, ArgMatches, FromArgMatches, Parser, ValueEnum};
+use flotilla_options::{heading, options};
 use flotilla_run::request::looks_like_run;
 use flotilla_suites::Shard;
 
 use self::executors::ExecutorArgs;
-use self::help::{AFTER_HELP, heading};
+use self::help::AFTER_HELP;
 use self::inert::InertArgs;
 use self::modes::{CommandArgs, Control, Special};
 use self::settings::Settings;

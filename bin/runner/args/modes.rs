@@ -5,10 +5,9 @@ use std::num::NonZeroU32;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
+use flotilla_options::{heading, options, paths};
 use flotilla_report::record::RunRef;
 use serde::{Deserialize, Serialize};
-
-use super::help::heading;
 
 /// The heading of the options for test262.
 const TEST262: &str = "test262 on any engine";
@@ -163,7 +162,7 @@ options! {
 
         /// Make a build of V8 with sanitizer coverage write its data to this directory, which must exist.
         #[arg(long, value_name = "DIR", help_heading = heading::SPECIAL_RUNS)]
-        #[serde(with = "crate::options::paths")]
+        #[serde(with = "paths::OnePath")]
         pub sancov_dir: Option<PathBuf>,
     }
 }

@@ -1,12 +1,12 @@
 //! Lays the options that a record has kept below those of a command line, for `runner why`.
 
+use flotilla_options::{Declares, all};
 use flotilla_report::record::OptionValues;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::Args;
-use crate::options::{Declares, all};
 
 impl Args {
     /// Returns the recorded options that these neither repeat nor exclude.

@@ -5,12 +5,11 @@ use std::num::NonZeroUsize;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
+use flotilla_options::{heading, options, paths};
 use flotilla_report::terminal::Color;
 use flotilla_report::{ProgressStyle, ShowOutput};
 use flotilla_run::request::{LaunchTable, RemoteTable};
 use serde::{Deserialize, Serialize};
-
-use super::help::heading;
 
 options! {
     /// The options that `runner.toml` may hold, by the same names.
@@ -21,7 +20,7 @@ options! {
         /// Build directory: DIR or DIR/build contains v8_build_config.json; for Node.js, DIR or DIR/Release contains
         /// node. Separate several with commas [default: out].
         #[arg(long, value_name = "DIR", help_heading = heading::TREE)]
-        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
+        #[serde(with = "paths::OnePath")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
         pub outdir: Option<PathBuf>,
 
         /// Target architecture. It must match the build; without a build, it selects rules in status files. Separate
@@ -36,24 +35,24 @@ options! {
 
         /// Directory that contains the suites [default: test or tests in the root].
         #[arg(long, value_name = "DIR", help_heading = heading::TREE)]
-        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
+        #[serde(with = "paths::OnePath")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
         pub test_root: Option<PathBuf>,
 
         /// Checkout of test262 to run as the suite test262. A project's runner.toml may only name a checkout inside the
         /// project. One in your own runner.toml is used for projects that have no other suites.
         #[arg(long, value_name = "DIR", help_heading = heading::TREE)]
-        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
-        pub test262: Option<PathBuf> [path],
+        #[serde(with = "paths::OnePath")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
+        pub test262: Option<PathBuf> [below_root],
 
         /// Checkout of the Web Platform Tests, or a part of one, to run as the suite wpt. A project's runner.toml may only
         /// name a checkout inside the project.
         #[arg(long, value_name = "DIR", help_heading = heading::TREE)]
-        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
-        pub wpt: Option<PathBuf> [path],
+        #[serde(with = "paths::OnePath")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
+        pub wpt: Option<PathBuf> [below_root],
 
         /// GoogleTest binary whose tests are a suite, named after the file. Can be repeated.
         #[arg(long, value_name = "PATH", help_heading = heading::TREE)]
-        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Vec<PathBuf>"))]
+        #[serde(with = "paths::PathList")] #[cfg_attr(test, schemars(with = "Vec<PathBuf>"))]
         pub gtest: Vec<PathBuf> [append],
 
         /// JavaScript engine to test: builtin, or the name or path of a shell [default: the tree's own, else
@@ -69,7 +68,7 @@ options! {
 
         /// Directory with the engine's binaries [default: the build directory].
         #[arg(long, value_name = "DIR", help_heading = heading::TREE)]
-        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
+        #[serde(with = "paths::OnePath")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
         pub shell_dir: Option<PathBuf>,
 
         /// Variants to run, separated by commas. A variant is a set of flags for the engine, such as stress; dev and
@@ -105,13 +104,13 @@ options! {
         /// Override the tree's expectations with those in this file: a status file, TOML or a plain list. Can be
         /// repeated.
         #[arg(long, value_name = "FILE", help_heading = heading::SELECTION)]
-        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Vec<PathBuf>"))]
+        #[serde(with = "paths::PathList")] #[cfg_attr(test, schemars(with = "Vec<PathBuf>"))]
         pub expectations: Vec<PathBuf> [append],
 
         /// Skip the paths and features in this file: a plain list, or the list of QuickJS, JavaScriptCore, Boa or Hermes. Can
         /// be repeated.
         #[arg(long, value_name = "FILE", help_heading = heading::SELECTION)]
-        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Vec<PathBuf>"))]
+        #[serde(with = "paths::PathList")] #[cfg_attr(test, schemars(with = "Vec<PathBuf>"))]
         pub skip_list: Vec<PathBuf> [append],
 
         /// Time limit for each command that lists tests, in seconds [default: 60].
@@ -263,7 +262,7 @@ options! {
         /// A further file or directory that the tests need. It is sent to peers, and is readable with --sandbox.
         /// If it is outside the tree, the tree's symlinks may lead to it. Can be repeated.
         #[arg(long, value_name = "PATH", help_heading = heading::OTHER_MACHINES)]
-        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Vec<PathBuf>"))]
+        #[serde(with = "paths::PathList")] #[cfg_attr(test, schemars(with = "Vec<PathBuf>"))]
         pub inputs: Vec<PathBuf> [secret append],
 
         /// Also pass this environment variable to tests on peers and in the sandbox. Can be repeated.
@@ -310,19 +309,19 @@ options! {
 
         /// Write results to this file as JSON, in V8's format.
         #[arg(long, visible_alias = "json-test-results", value_name = "FILE", help_heading = heading::REPORTS)]
-        #[serde(alias = "json-test-results", with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
-        pub json_report: Option<PathBuf> [path],
+        #[serde(alias = "json-test-results", with = "paths::OnePath")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
+        pub json_report: Option<PathBuf> [below_root],
 
         /// Write a list of the tests that did not pass to this file, for --expectations. If the run reads this file,
         /// update it [default FILE: the project's list, which then takes over what imported lists expect].
         #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
-        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
-        pub write_expectations: Option<Option<PathBuf>> [path],
+        #[serde(with = "paths::AsText::<Option<Option<PathBuf>>>")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
+        pub write_expectations: Option<Option<PathBuf>> [below_root],
 
         /// Write a JUnit XML report to this file.
         #[arg(long, visible_alias = "junitout", value_name = "FILE", help_heading = heading::REPORTS)]
-        #[serde(alias = "junitout", with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
-        pub junit: Option<PathBuf> [path],
+        #[serde(alias = "junitout", with = "paths::OnePath")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
+        pub junit: Option<PathBuf> [below_root],
 
         /// Name of the test suite in the JUnit report [default: that of your project's directory, else v8tests].
         #[arg(long, value_name = "NAME", help_heading = heading::REPORTS)]
@@ -334,8 +333,8 @@ options! {
 
         /// Write results to this file as TAP, while the tests run.
         #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
-        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
-        pub logfile: Option<PathBuf> [path],
+        #[serde(with = "paths::OnePath")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
+        pub logfile: Option<PathBuf> [below_root],
 
         /// On GitHub Actions, print no annotations and write no job summary.
         #[arg(long, help_heading = heading::REPORTS)]
@@ -385,8 +384,8 @@ options! {
 
         /// Directory below which tests get their temporary files [default: NODE_TEST_DIR, else TMPDIR].
         #[arg(long, value_name = "DIR", help_heading = "Node.js")]
-        #[serde(with = "crate::options::paths")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
-        pub temp_dir: Option<PathBuf> [path],
+        #[serde(with = "paths::OnePath")] #[cfg_attr(test, schemars(with = "Option<PathBuf>"))]
+        pub temp_dir: Option<PathBuf> [below_root],
 
         /// Workers that a run starts: by ssh, by Slurm, or by any command.
         #[arg(skip)]

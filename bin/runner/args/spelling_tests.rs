@@ -228,7 +228,7 @@ fn help_has_every_option_under_a_task_and_the_old_ones_last() {
     }
     assert_eq!(
         headings.last(),
-        Some(&super::help::heading::OLD),
+        Some(&flotilla_options::heading::OLD),
         "{headings:?}"
     );
 }

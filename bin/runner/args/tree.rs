@@ -3,9 +3,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use flotilla_options::{heading, options, paths};
 use serde::{Deserialize, Serialize};
-
-use super::help::heading;
 
 options! {
     /// Options that choose the tree, and which of its settings count.
@@ -14,7 +13,7 @@ options! {
     pub struct TreeArgs {
         /// Root of the tree [default: this directory or the nearest one above that looks like a test tree].
         #[arg(long, value_name = "DIR", help_heading = heading::TREE)]
-        #[serde(with = "crate::options::paths")]
+        #[serde(with = "paths::OnePath")]
         pub root: Option<PathBuf>,
 
         /// Do not read runner.toml: neither the tree's nor your own.

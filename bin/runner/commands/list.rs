@@ -14,6 +14,7 @@ use flotilla_messages::{
     Arg, CaseId, Cases, ExitCode, Forecast, Judge, NodeJudge, ProcessSetup, RunHeader, Skip,
     TestCase, history_key,
 };
+use flotilla_options::heading;
 use flotilla_report::printable::{for_stdout, printable};
 use flotilla_run::plan::{HeaderParts, PrintedNames, header};
 use flotilla_run::request::LastRun;
@@ -23,7 +24,7 @@ use flotilla_suites::{Listed, Products};
 use serde::Serialize;
 
 use super::error::CommandError;
-use crate::runner::args::help::{heading, shown_under};
+use crate::runner::args::help::shown_under;
 use crate::runner::args::{Args, ListFormat, from_matches};
 use crate::runner::resolve::Listing;
 

@@ -2,6 +2,7 @@
 
 use clap::{Command, CommandFactory};
 use flotilla_messages::ExitCode;
+use flotilla_options::heading;
 use flotilla_run::linux::{ExecutorRow, NetworkNeeds, survey};
 use flotilla_run::slots::local_slots;
 use flotilla_run::{Intent, Request, plan};
@@ -10,7 +11,7 @@ use unicode_width::UnicodeWidthStr;
 use super::error::CommandError;
 use super::output::print;
 use crate::runner::args::Args;
-use crate::runner::args::help::{heading, shown_under};
+use crate::runner::args::help::shown_under;
 
 /// Returns the command line of `runner peers`: that of a run. Its help shows only the options that choose machines.
 pub fn command() -> Command {

@@ -6,12 +6,13 @@ use std::io::{self, Read};
 use std::path::{Component, Path, PathBuf};
 
 use flotilla_messages::untrusted::{LONG, untrusted_text};
+use flotilla_options::{Declares, Rule, all, paths};
 use flotilla_os::ReadRoot;
 use flotilla_os::files::{is_private, other_owner};
 use flotilla_report::is_protected;
 use toml::{Table, Value};
 
-use crate::options::{ConfigError, Declares, Rule, all, parse, paths};
+use crate::options::{ConfigError, parse};
 use crate::runner::args::settings::{ALIASES, Settings};
 
 /// The maximum size of the file in bytes.
@@ -238,7 +239,9 @@ impl TreeRights<'_> {
                     user_only: true, ..
                 } => Err(Refusal::OnlyForUser),
                 Rule { secret: true, .. } if !self.private => Err(Refusal::NotPrivate),
-                Rule { path: true, .. } => self.anchor(value),
+                Rule {
+                    below_root: true, ..
+                } => self.anchor(value),
                 _ => Ok(()),
             };
             if let Err(source) = admitted {
@@ -260,7 +263,7 @@ impl TreeRights<'_> {
     /// Replaces a path by the absolute one, if that is below the root.
     fn anchor(self, value: &mut Value) -> Result<(), Refusal> {
         // Read as the settings will read it: a path may be written in hexadecimal digits.
-        let path: Option<PathBuf> = paths::deserialize(value.clone())?;
+        let path: Option<PathBuf> = paths::OnePath::deserialize(value.clone())?;
         let path = below(self.root, &path.unwrap_or_default());
         let path = path.map_err(|how| Refusal::Outside {
             value: untrusted_text(value.to_string(), LONG),

@@ -15,9 +15,11 @@ use serde::de::Error as _;
 use toml::{Table, Value};
 
 pub use self::file::{ConfigFile, owner};
+use flotilla_options::Declares;
+
 use self::file::{TreeRights, without_values};
 use super::args::settings::{ALIASES, Settings};
-use crate::options::{ConfigError, Declares, Entries, Section, environment, hint_for, lay, upper};
+use crate::options::{ConfigError, Entries, Section, environment, hint_for, lay, upper};
 
 /// The file has no sections; in the environment's names it counts as one: `FLOTILLA_RUNNER__JOBS`.
 const SECTION: &str = "runner";
@@ -412,7 +414,6 @@ fn keep_with_their_server(layers: &mut [Table], section: &str) {
 #[cfg(test)]
 mod tests {
     use clap::Parser;
-
     use flotilla_report::ProgressStyle;
 
     use super::*;
@@ -652,10 +653,10 @@ mod tests {
             .map(|line| format!("{line}\n"))
             .collect();
         let table: Table = uncommented.parse().unwrap();
-        let known = crate::options::all(Settings::OPTIONS);
+        let known = flotilla_options::all(Settings::OPTIONS);
         let missing: Vec<_> = known
             .iter()
-            .map(crate::options::Declared::key)
+            .map(flotilla_options::Declared::key)
             .filter(|key| !table.contains_key(key))
             .collect();
         assert_eq!(missing, [""; 0]);

@@ -12,12 +12,13 @@ use std::path::PathBuf;
 
 use clap::ArgMatches;
 use clap::parser::ValueSource;
+use flotilla_options::{Declares, all};
 use flotilla_report::record::RunRef;
 use flotilla_run::request::Environment;
 use flotilla_suites::SETTINGS_FILE;
 use toml::{Table, Value};
 
-use crate::options::{ConfigError, Declares, all};
+use crate::options::ConfigError;
 use crate::runner::args::settings::Settings;
 use crate::runner::config::{self, ConfigFile};
 

@@ -26,6 +26,7 @@ use std::time::Duration;
 
 use clap::{ArgMatches, Args, Command, CommandFactory};
 use flotilla_messages::ExitCode;
+use flotilla_options::heading;
 use flotilla_run::helper_commands::reaper_command;
 use flotilla_run::request::{Environment, LastRun, Outputs};
 use flotilla_run::{Request, RunContext};
@@ -40,7 +41,7 @@ use self::pinned::Pinned;
 use self::question::Question;
 use self::tester::Tester;
 use super::error::CommandError;
-use crate::runner::args::help::{heading, shown_under};
+use crate::runner::args::help::shown_under;
 use crate::runner::args::{self, from_matches};
 use crate::runner::resolve::{Mode, resolve, tell};
 

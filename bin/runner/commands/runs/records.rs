@@ -4,6 +4,7 @@ use std::cell::OnceCell;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::ExitCode;
+use flotilla_options::heading;
 use flotilla_os::{PathExt, ReadRoot};
 use flotilla_report::record::{RecordError, RecordStore, RunReader, RunRef};
 use flotilla_report::{ReportError, ReportFile, ReportFiles, format};
@@ -13,7 +14,6 @@ use flotilla_run::plan::TreeSetup;
 use flotilla_run::request::Environment;
 
 use crate::runner::args::Args;
-use crate::runner::args::help::heading;
 use crate::runner::args::settings::Settings;
 use crate::runner::args::tree::{BuildArgs, TreeArgs};
 use crate::runner::commands::error::CommandError;

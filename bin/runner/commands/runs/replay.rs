@@ -10,6 +10,7 @@ use std::time::{Duration, SystemTime};
 use clap::Args;
 use flotilla_history::KnownResults;
 use flotilla_messages::{Cases, EventKind, ExitCode, Rounds};
+use flotilla_options::heading;
 use flotilla_report::printable::on_one_line;
 use flotilla_report::record::{RecordError, RunReader, RunRef, RunState};
 use flotilla_report::terminal::Color;
@@ -21,7 +22,6 @@ use flotilla_run::tree::left_out;
 use flotilla_suites::Repeats;
 
 use super::records::Records;
-use crate::runner::args::help::heading;
 use crate::runner::commands::error::CommandError;
 use crate::runner::resolve::github_step;
 

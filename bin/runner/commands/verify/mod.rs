@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use clap::{Command, CommandFactory};
 use flotilla_messages::{Cases, ExitCode};
+use flotilla_options::heading;
 use flotilla_report::Console;
 use flotilla_run::{Intent, Request, plan};
 use flotilla_suites::{Listed, Options, OwnListing, OwnRunnerError, OwnTest, Tree};
@@ -14,7 +15,7 @@ use flotilla_suites::{Listed, Options, OwnListing, OwnRunnerError, OwnTest, Tree
 use self::difference::{Conditions, EXPECTED_FILE, TestDifference, intention};
 use super::error::CommandError;
 use crate::runner::args::Args;
-use crate::runner::args::help::{heading, shown_under};
+use crate::runner::args::help::shown_under;
 use crate::runner::resolve::ResolveError;
 
 /// The number of causes that are shown.

@@ -1,6 +1,6 @@
 //! Paths in a layer, as text: the crate `config` holds text, and a path of the command line may not be UTF-8.
 //!
-//! For fields of options: `#[serde(with = "crate::options::paths")]`, on an `Option<PathBuf>` or a `Vec<PathBuf>`.
+//! For fields of options: `#[serde(with = "OnePath")]` on an `Option<PathBuf>`, and `"PathList"` on a `Vec<PathBuf>`.
 
 use std::path::{Path, PathBuf};
 
@@ -61,20 +61,35 @@ impl Paths for Vec<PathBuf> {
     }
 }
 
-/// For serde's `with`.
-///
-/// # Errors
-/// The errors of the serializer.
-pub fn serialize<P: Paths, S: Serializer>(paths: &P, to: S) -> Result<S::Ok, S::Error> {
-    paths.texts().serialize(to)
-}
+/// For serde's `with`. Unlike a module, a type also gives the field its JSON schema.
+#[cfg_attr(
+    feature = "schemas",
+    derive(schemars::JsonSchema),
+    schemars(inline, transparent)
+)]
+pub struct AsText<P>(pub P);
 
-/// For serde's `with`.
-///
-/// # Errors
-/// The errors of the deserializer, and a text with the hexadecimal prefix whose digits are not valid.
-pub fn deserialize<'de, P: Paths, D: Deserializer<'de>>(from: D) -> Result<P, D::Error> {
-    P::from_texts(P::Texts::deserialize(from)?).ok_or_else(|| D::Error::custom("invalid path"))
+/// [`AsText`] for an option with one path.
+pub type OnePath = AsText<Option<PathBuf>>;
+/// [`AsText`] for an option that can be repeated.
+pub type PathList = AsText<Vec<PathBuf>>;
+
+impl<P: Paths> AsText<P> {
+    /// Writes paths as text.
+    ///
+    /// # Errors
+    /// The errors of the serializer.
+    pub fn serialize<S: Serializer>(paths: &P, to: S) -> Result<S::Ok, S::Error> {
+        paths.texts().serialize(to)
+    }
+
+    /// Reads paths from text.
+    ///
+    /// # Errors
+    /// The errors of the deserializer, and a text with the hexadecimal prefix whose digits are not valid.
+    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<P, D::Error> {
+        P::from_texts(P::Texts::deserialize(from)?).ok_or_else(|| D::Error::custom("invalid path"))
+    }
 }
 
 /// Returns the text that stands for a path in a layer.
@@ -95,7 +110,8 @@ pub fn text(path: &Path) -> String {
     }
 }
 
-fn path(text: String) -> Option<PathBuf> {
+/// The reverse of [`text`]; `None` if the hexadecimal digits are not valid.
+pub fn path(text: String) -> Option<PathBuf> {
     let Some(digits) = text.strip_prefix(HEX_PREFIX) else {
         return Some(text.into());
     };

@@ -1,0 +1,20 @@
+//! The headings of `runner --help-all`. Subcommands choose the options that their help shows by these.
+
+#![allow(missing_docs, reason = "each text is its own description")]
+
+pub const TREE: &str = "Tree and engine";
+pub const SELECTION: &str = "Test selection";
+pub const EXECUTION: &str = "Execution";
+pub const REPEATS: &str = "Repeats and reruns";
+pub const BISECTION: &str = "Bisection";
+pub const LISTING: &str = "Listing";
+pub const OUTPUT: &str = "Output";
+pub const REPORTS: &str = "Reports";
+pub const SPECIAL_RUNS: &str = "Special runs";
+pub const OTHER_MACHINES: &str = "Other machines";
+pub const EXECUTORS: &str = "ssh, Slurm and Remote Execution";
+pub const TEST262: &str = "test262 on any engine";
+pub const V8: &str = "V8";
+pub const V8_BUILD: &str = "V8's build, if it has no v8_build_config.json";
+pub const NODE: &str = "Node.js";
+pub const OLD: &str = "Compatibility with V8's and Node's runners";

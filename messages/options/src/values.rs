@@ -1,0 +1,234 @@
+//! The options of a group that do not have their defaults, for records and for commands that people paste.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::{Declared, Declares, Rule, all, paths};
+
+/// Options with their values, in the order of their declaration.
+#[derive(Clone, Debug, Default)]
+pub struct Values(pub Vec<(Declared, Value)>);
+
+impl Values {
+    /// Returns the options of a group that do not have their defaults.
+    pub fn of<G: Declares + Default + Serialize>(group: &G) -> Self {
+        // A group is a struct of plain values, so this cannot fail.
+        let [given, defaults] =
+            [group, &G::default()].map(|group| serde_json::to_value(group).unwrap_or_default());
+        let mut values = Vec::new();
+        for option in all(G::OPTIONS) {
+            let key = option.key();
+            if given[&key] != defaults[&key] {
+                values.push((option, given[&key].clone()));
+            }
+        }
+        Self(values)
+    }
+
+    /// Returns these options, followed by further ones.
+    pub fn and(mut self, further: Self) -> Self {
+        self.0.extend(further.0);
+        self
+    }
+
+    /// Returns the options for which `is_wanted` is true.
+    pub fn only(mut self, is_wanted: impl Fn(&Declared) -> bool) -> Self {
+        self.0.retain(|(option, _)| is_wanted(option));
+        self
+    }
+
+    /// Returns the options that must be typed to get these values where the settings give `configured`.
+    pub fn beyond(mut self, configured: &Self) -> Self {
+        for (known, known_value) in &configured.0 {
+            self.0.retain_mut(|(option, value)| {
+                if option.field != known.field {
+                    return true;
+                }
+                if value == known_value {
+                    return false;
+                }
+                if option.rule.append
+                    && let (Value::Array(values), Value::Array(below)) = (value, known_value)
+                    && values.starts_with(below)
+                {
+                    values.drain(..below.len());
+                }
+                true
+            });
+        }
+        self
+    }
+
+    /// Returns the words of a command line. If it is for the directory `here`, paths below that are relative.
+    pub fn words(&self, here: Option<&Path>) -> Vec<OsString> {
+        let mut words = Vec::new();
+        for (option, value) in &self.0 {
+            let Rule {
+                key_only,
+                path,
+                name_or_path,
+                ..
+            } = option.rule;
+            if !key_only {
+                let here = here.filter(|_| path || name_or_path);
+                words.extend(words_of(&option.key(), value, here));
+            }
+        }
+        words
+    }
+
+    /// Returns each value as a single word for people: `--isolates`, `--variants=stress`.
+    pub fn labels(&self) -> Vec<String> {
+        let mut labels = Vec::new();
+        for (option, value) in &self.0 {
+            let key = option.key();
+            for value in each(value) {
+                labels.push(match value {
+                    Value::Bool(_) => format!("--{key}"),
+                    Value::String(text) => format!("--{key}={text}"),
+                    number => format!("--{key}={number}"),
+                });
+            }
+        }
+        labels
+    }
+
+    /// Returns the values by their keys, as a record has them.
+    pub fn by_key(self) -> BTreeMap<String, Value> {
+        let pairs = self.0.into_iter();
+        pairs.map(|(option, value)| (option.key(), value)).collect()
+    }
+}
+
+/// Returns the values of an option that can be repeated, or the one value of another.
+fn each(value: &Value) -> &[Value] {
+    match value {
+        Value::Array(values) => values,
+        one => std::slice::from_ref(one),
+    }
+}
+
+/// Returns an option as it is typed. With `here`, its values are paths, which are [`shortened`].
+pub fn words_of(key: &str, value: &Value, here: Option<&Path>) -> Vec<OsString> {
+    let mut words = Vec::new();
+    for value in each(value) {
+        let typed = match value {
+            Value::Bool(_) => None,
+            Value::String(text) => {
+                let path = paths::path(text.clone()).unwrap_or_default();
+                Some(shortened(&path, here).into())
+            }
+            number => Some(number.to_string().into()),
+        };
+        words.extend(option_words(key, typed));
+    }
+    words
+}
+
+/// Returns the words of the option with this long name, and with this value unless it is a switch.
+pub fn option_words(name: &str, value: Option<OsString>) -> Vec<OsString> {
+    let mut option = OsString::from(format!("--{name}"));
+    let Some(value) = value else {
+        return vec![option];
+    };
+    // As a word of its own, such a value would be taken for an option.
+    if value.as_encoded_bytes().starts_with(b"-") {
+        option.extend(["=".into(), value]);
+        return vec![option];
+    }
+    vec![option, value]
+}
+
+/// Returns a path as it is quickest to type in the directory `here`.
+pub fn shortened(path: &Path, here: Option<&Path>) -> PathBuf {
+    let Some(below) = here.and_then(|here| path.strip_prefix(here).ok()) else {
+        return path.to_owned();
+    };
+    match below.iter().count() {
+        0 => ".".into(),
+        // A bare name may mean something else: a program in PATH, a kind of host, or the built-in shell.
+        1 => Path::new(".").join(below),
+        _ => below.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::paths::OnePath;
+
+    crate::options! {
+        #[derive(Default, Serialize)]
+        #[serde(rename_all = "kebab-case")]
+        struct Group {
+            extra_flags: Vec<String> [append],
+            peer: Vec<String>,
+            isolates: bool,
+            jobs: Option<u32>,
+            secret: Option<u32> [key_only],
+            #[serde(with = "OnePath")]
+            list: Option<PathBuf> [path],
+            #[serde(with = "OnePath")]
+            outdir: Option<PathBuf>,
+        }
+    }
+
+    fn list(flags: &[&str], peers: &[&str]) -> Values {
+        let owned = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
+        Values::of(&Group {
+            extra_flags: owned(flags),
+            peer: owned(peers),
+            ..Group::default()
+        })
+    }
+
+    #[test]
+    fn what_the_settings_give_is_not_typed_again() {
+        let configured = list(&["--a"], &["x"]);
+        let needed = |flags, peers| list(flags, peers).beyond(&configured).words(None);
+        assert_eq!(needed(&["--a"], &["x"]), [""; 0]);
+        assert_eq!(needed(&["--a", "--b"], &["x"]), ["--extra-flags=--b"]);
+        assert_eq!(
+            needed(&["--a"], &["x", "y"]),
+            ["--peer", "x", "--peer", "y"]
+        );
+    }
+
+    #[test]
+    fn options_are_written_by_their_rules() {
+        let values = Values::of(&Group {
+            isolates: true,
+            jobs: Some(0),
+            secret: Some(1),
+            list: Some("/v8/a/b".into()),
+            outdir: Some("/v8/out/x".into()),
+            ..Group::default()
+        });
+        assert_eq!(
+            values.words(Some(Path::new("/v8"))),
+            [
+                "--isolates",
+                "--jobs",
+                "0",
+                "--list",
+                "a/b",
+                "--outdir",
+                "/v8/out/x"
+            ]
+        );
+        assert_eq!(values.labels()[..2], ["--isolates", "--jobs=0"]);
+    }
+
+    #[test]
+    fn paths_below_the_current_directory_are_short_but_never_bare() {
+        let typed = |path: &str| shortened(Path::new(path), Some(Path::new("/v8")));
+        assert_eq!(typed("/v8/out/d8").as_os_str(), "out/d8");
+        assert_eq!(typed("/v8/builtin").as_os_str(), "./builtin");
+        assert_eq!(typed("/v8").as_os_str(), ".");
+        assert_eq!(typed("/v8x/d8").as_os_str(), "/v8x/d8");
+    }
+}
