@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use flotilla_messages::for_tests::PlainListRunner;
 use flotilla_messages::{Cases, Judge};
-use flotilla_suites::{Listings, Options, Tree};
+use flotilla_suites::{Listings, Options, SelectOptions, Tree, V8Options};
 use serde_json::json;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -24,15 +24,18 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     // What the build of a classic tree was made with.
     let build_with = std::env::var("BUILD_WITH").unwrap_or_default();
     let tree = Tree::open(Options {
-        build_with: build_with.split_whitespace().map(String::from).collect(),
+        v8: V8Options::made_with(&Vec::from_iter(build_with.split_whitespace())),
         root: root.into(),
-        variants: Some(variants.clone()),
         outdir: outdir.into(),
         tests: tests.to_vec(),
         random_seed: 42,
         listings: Listings {
             runner: Some(Arc::new(PlainListRunner(root.into()))),
             ..Listings::default()
+        },
+        select: SelectOptions {
+            variants: Some(variants.clone()),
+            ..SelectOptions::default()
         },
         ..Options::default()
     })?;

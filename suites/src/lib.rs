@@ -48,9 +48,12 @@ pub use kind::{Bound, Conventions, Layout, Missing, Scoring};
 pub use kit::cause::Cause;
 pub use kit::error::{EngineError, HostError, OpenError, OwnRunnerError, ProbeError, ReadError};
 pub use kit::host_arch;
+pub use kit::option_groups::{
+    BuildFlags, Filter, FlakyTests, Framework, NodeOptions, OnMissing, SelectOptions, SuiteOptions,
+    Test262Options, V8Options,
+};
 pub use kit::options::{
-    ChangedFiles, Filter, FilterFacts, FlakyTests, Framework, Listings, NodeOptions, Options,
-    Shard, Shell, Warming,
+    ChangedFiles, FilterFacts, Listings, NodeContext, Options, Shard, Shell, Warming,
 };
 pub use node::{NodeStatus, Runtime};
 pub use plan::choose::Wanted;

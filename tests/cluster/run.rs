@@ -19,7 +19,7 @@ use flotilla_net::link::Timing;
 use flotilla_net::trust::identity::Ports;
 use flotilla_scheduler::{ConfirmFailures, StopRequest};
 use flotilla_store::inputs::{Placed, Selection};
-use flotilla_suites::{Options, Tree};
+use flotilla_suites::{Options, SelectOptions, Tree};
 use support::Fixture;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
@@ -46,9 +46,12 @@ pub fn tree() -> Fixture {
 pub fn open(fixture: &Fixture, timeout: u32) -> Arc<Tree> {
     let options = Options {
         root: fixture.root().into(),
-        variants: Some("default".into()),
         random_seed: 42,
         timeout: Some(timeout),
+        select: SelectOptions {
+            variants: Some("default".into()),
+            ..SelectOptions::default()
+        },
         ..Options::default()
     };
     Arc::new(Tree::open(options).unwrap())

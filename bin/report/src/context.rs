@@ -5,8 +5,9 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
-use flotilla_messages::{ProcessSetup, Streams};
-use flotilla_messages::{System, TestCase, TestName, TestReport, shell_words};
+use flotilla_messages::{
+    ProcessSetup, Streams, System, TestCase, TestName, TestReport, shell_words,
+};
 use flotilla_os::ReadRoot;
 use flotilla_suites::Framework;
 
@@ -139,7 +140,7 @@ impl Context {
             .header()
             .rounds
             .is_some_and(|rounds| rounds.count != Some(1));
-        let frameworks = [Framework::Standard, Framework::NumFuzzer].map(Framework::as_str);
+        let frameworks = [Framework::StandardRunner, Framework::NumFuzzer].map(Framework::as_str);
         Self {
             root: ReadRoot::new(os_string(&info.root)),
             is_sandboxed: info.request.subject.contains_key("sandbox"),

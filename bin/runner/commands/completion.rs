@@ -8,7 +8,7 @@ use clap_complete::engine::{
     ArgValueCompleter, CompletionCandidate, PathCompleter, ValueCompleter,
 };
 use flotilla_run::plan::TreeSetup;
-use flotilla_suites::{Host, Options, Shell, Tree, Wanted};
+use flotilla_suites::{Host, Options, Shell, SuiteOptions, Tree, Wanted};
 
 use super::history::HistoryView;
 use crate::runner::args::tree::TreeArgs;
@@ -77,12 +77,13 @@ fn options() -> Option<Options> {
     )
     .ok()?;
     Some(Options {
-        lists: true,
-        // Completion runs outside any sandbox, so it writes nothing.
-        cache: None,
-        // The names do not depend on the engine, which would have to be probed.
+        lists: true, // Completion runs outside any sandbox, so it writes nothing.
+        cache: None, // The names do not depend on the engine, which would have to be probed.
         shell: Shell::FromTree,
-        host: None,
+        suites: SuiteOptions {
+            host: None,
+            ..TreeSetup::new(&request).ok()?.options.suites
+        },
         ..TreeSetup::new(&request).ok()?.options
     })
 }

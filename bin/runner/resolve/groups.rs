@@ -238,7 +238,7 @@ impl Given<'_> {
             max_output: settings.max_output,
             framework: match commands.framework {
                 None | Some(modes::Framework::Default | modes::Framework::StandardRunner) => {
-                    Framework::Standard
+                    Framework::StandardRunner
                 }
                 Some(modes::Framework::NumFuzzer) => Framework::NumFuzzer,
             },

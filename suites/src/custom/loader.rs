@@ -37,7 +37,7 @@ impl CustomLoader {
     /// Creates the loader of a run.
     pub fn new(run: Arc<RunFacts>) -> Self {
         let mut binaries = Vec::new();
-        for path in &run.options.gtest {
+        for path in &run.options.suites.gtest {
             let binary = BinarySuite::new(&normalize(&run.root().join(path)));
             if !binaries.contains(&binary) {
                 binaries.push(binary);

@@ -121,7 +121,7 @@ impl RunFacts {
 
     /// Returns the directory of the build's programs: `--shell-dir`, or else the build's own.
     pub fn program_dir(&self) -> Option<PathBuf> {
-        match &self.options.shell_dir {
+        match &self.options.suites.shell_dir {
             Some(dir) => Some(self.root().join(dir)),
             None => self.build.dir.clone(),
         }

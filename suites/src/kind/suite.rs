@@ -94,6 +94,8 @@ pub struct SuiteInfo {
     pub directories: Vec<PathBuf>,
     /// The further files and directories that the suite says its tests need, relative to the root.
     pub inputs: Vec<PathBuf>,
+    /// The keys of the options that the suite uses, of those that only some suites have.
+    pub options: Vec<String>,
     /// The tests that the engine must get right on each machine before its verdicts count.
     pub trials: Vec<Trial>,
     /// How the tests' [`Labels`] are summed up, if they have any.

@@ -6,6 +6,7 @@ pub mod cause;
 pub mod error;
 #[cfg(test)]
 pub mod for_tests;
+pub mod option_groups;
 pub mod options;
 pub mod place;
 

@@ -12,6 +12,7 @@ use flotilla_messages::{ListCommand, ListOutput, ListRunner, System};
 use flotilla_os::ReadRoot;
 
 use super::error::{ListError, OpenError};
+use super::option_groups::{NodeOptions, SelectOptions, SuiteOptions, Test262Options, V8Options};
 use crate::syntax::filter::TestFilter;
 use crate::syntax::shlex;
 
@@ -20,15 +21,20 @@ use crate::syntax::shlex;
 pub struct Options {
     /// The tree's root, an absolute path. Tests run there. All files of the tree are read through it.
     pub root: ReadRoot,
-    /// The directory of the suites (`--test-root`), relative to the root; `None` means `test`, or `tests` if the custom
-    /// suites are there.
-    pub test_root: Option<PathBuf>,
-    /// A checkout of test262 whose tests are a suite of the tree (`--test262`), relative to the root.
-    pub test262: Option<PathBuf>,
-    /// A checkout of the Web Platform Tests that is a suite of the tree (`--wpt`), relative to the root.
-    pub wpt: Option<PathBuf>,
-    /// GoogleTest binaries that are suites of the tree (`--gtest`), relative to the root.
-    pub gtest: Vec<PathBuf>,
+    /// The suites, and the files of expectations.
+    pub suites: SuiteOptions,
+    /// The variants, and the kinds of tests that run.
+    pub select: SelectOptions,
+    /// The options of a checkout of V8. Other layouts get the defaults.
+    pub v8: V8Options,
+    /// The options of a checkout of Node.js. Other layouts get the defaults.
+    pub node: NodeOptions,
+    /// What else Node's suites need to know about the run.
+    pub node_context: NodeContext,
+    /// The options of test262.
+    pub test262: Test262Options,
+    /// The caller's environment variables, as far as they are text.
+    pub variables: Arc<BTreeMap<String, String>>,
     /// The directory of the build (`--outdir`), relative to the root. It, or its directory `build`, contains
     /// `v8_build_config.json`.
     pub outdir: PathBuf,
@@ -37,9 +43,6 @@ pub struct Options {
     pub arch: Option<String>,
     /// `debug` or `release` (`--mode`), with the same conditions as `arch`.
     pub mode: Option<String>,
-    /// The properties with which the build was made, as status variables (`no_i18n`, `asan`), if no configuration
-    /// states them.
-    pub build_with: Vec<String>,
     /// The current directory, an absolute path without symbolic links. Paths of tests may also be relative to it,
     /// unless it is `None`.
     pub here: Option<PathBuf>,
@@ -57,13 +60,6 @@ pub struct Options {
     /// Tests known from an earlier run, by their full names. Those that no longer exist are ignored. If this is not
     /// empty, [`Self::tests`] selects only among the suites of these tests.
     pub recalled: Vec<String>,
-    /// Variants and aliases, separated by commas (`--variants`); `None` means the alias `dev`.
-    pub variants: Option<String>,
-    /// Expectations files on top of those of the suites (`--expectations`), relative to the root; later files override
-    /// earlier ones.
-    pub expectations: Vec<PathBuf>,
-    /// Lists of tests to skip (`--skip-list`), relative to the root. They override all expectations.
-    pub skip_lists: Vec<PathBuf>,
     /// The shard of the tests that this run runs; `None`: all tests.
     pub shard: Option<Shard>,
     /// The values of `--extra-flags`, each as typed. Each is split as a shell would split it.
@@ -75,57 +71,18 @@ pub struct Options {
     /// Time limit in seconds for a test in a release build, before all factors (`--timeout`); `None`: the default of
     /// the tree's kind.
     pub timeout: Option<u32>,
-    /// What to do with tests marked SLOW.
-    pub slow_tests: Filter,
-    /// What to do with tests that are expected to pass or fail.
-    pub pass_fail_tests: Filter,
-    /// Whether to run tests marked SKIP.
-    pub run_skipped: bool,
     /// Whether every test is expected to pass at its first attempt, whatever its marks say.
     pub expects_passes: bool,
     /// Whether to keep the order of the suites and their files, also for SLOW tests (`--no-sorting`).
     pub no_sorting: bool,
-    /// Whether to leave out the suites' harness.
-    pub no_harness: bool,
-    /// Whether to run each test's files again in a second isolate.
-    pub isolates: bool,
-    /// Whether to pass the flags of V8's garbage collection stress.
-    pub gc_stress: bool,
-    /// Whether to pass the flags of V8's random garbage collection stress.
-    pub random_gc_stress: bool,
-    /// Whether the engine was built for ARM processors without VFP3 (`--novfp3`).
-    pub novfp3: bool,
-    /// Whether to run tests that are skipped on simulators because they are slow there
-    /// (`--dont-skip-slow-simulator-tests`).
-    pub slow_simulator_tests: bool,
-    /// The directory of this machine in which a sanitizer collects coverage (`--sancov-dir`).
-    pub coverage_dir: Option<PathBuf>,
-    /// Sanitizer options from the caller's environment, by variable (`ASAN_OPTIONS` and the like). They are appended to
-    /// V8's options and so take precedence over them.
-    pub sanitizer_options: BTreeMap<String, String>,
-    /// The variable LANG of the caller. V8's runner replaces it for V8's tests and those of test262; tests of other
-    /// suites get it.
-    pub lang: Option<String>,
     /// How commands that list tests are run.
     pub listings: Listings,
     /// The engine that runs the tests.
     pub shell: Shell,
-    /// The directory of the shells (`--shell-dir`), relative to the root, which replaces the build's.
-    pub shell_dir: Option<PathBuf>,
-    /// For test262 without V8, and for Node: a kind of host or a host file (`--host`); `None`: determined by the shell's name.
-    pub host: Option<String>,
-    /// For test262 without V8: lists such as `+Temporal,-Atomics` (`--features`).
-    pub features: Vec<String>,
-    /// For test262: whether a test that has two modes runs only in the sloppy one (`--one-mode`).
-    pub one_mode: bool,
     /// For test262 without V8: how tests run in warm engines (`--warm`), if they do.
     pub warm: Option<Warming>,
     /// A directory for what speeds up later runs and listings, if there is one.
     pub cache: Option<PathBuf>,
-    /// The options for a Node.js checkout.
-    pub node: NodeOptions,
-    /// The runner of V8 whose flags and expectations apply (`--framework`).
-    pub framework: Framework,
     /// Whether tests are only listed, not run. The build's programs must then exist only if they list their own tests.
     pub lists: bool,
 }
@@ -133,13 +90,17 @@ pub struct Options {
 impl Options {
     /// Returns the directory of the suites.
     pub fn test_root(&self) -> PathBuf {
-        self.root
-            .join(self.test_root.as_deref().unwrap_or(Path::new("test")))
+        self.root.join(
+            self.suites
+                .test_root
+                .as_deref()
+                .unwrap_or(Path::new("test")),
+        )
     }
 
     /// Whether the tree's own build runs the tests: no option names another engine.
     pub(crate) fn uses_own_engine(&self) -> bool {
-        self.shell == Shell::FromTree && self.shell_dir.is_none()
+        self.shell == Shell::FromTree && self.suites.shell_dir.is_none()
     }
 }
 
@@ -147,53 +108,34 @@ impl Default for Options {
     fn default() -> Self {
         Self {
             root: ReadRoot::default(),
-            test_root: None,
-            test262: None,
-            wpt: None,
-            gtest: Vec::new(),
+            suites: SuiteOptions::default(),
+            select: SelectOptions::default(),
+            v8: V8Options::default(),
+            node: NodeOptions::default(),
+            node_context: NodeContext::default(),
+            test262: Test262Options::default(),
+            variables: Arc::default(),
             may_be_part: false,
-            skip_lists: Vec::new(),
             outdir: "out".into(),
             arch: None,
             mode: None,
-            build_with: Vec::new(),
             here: None,
             tests: Vec::new(),
             exclude: Vec::new(),
             filters: Vec::new(),
             facts: Arc::default(),
             recalled: Vec::new(),
-            variants: None,
-            expectations: Vec::new(),
             shard: None,
             extra_flags: Vec::new(),
             command_prefix: String::new(),
             random_seed: 1,
             timeout: None,
-            slow_tests: Filter::default(),
-            pass_fail_tests: Filter::default(),
-            run_skipped: false,
             expects_passes: false,
             no_sorting: false,
-            no_harness: false,
-            isolates: false,
-            gc_stress: false,
-            random_gc_stress: false,
-            novfp3: false,
-            slow_simulator_tests: false,
-            coverage_dir: None,
-            sanitizer_options: BTreeMap::new(),
-            lang: None,
             listings: Listings::default(),
             shell: Shell::default(),
-            shell_dir: None,
-            host: None,
-            features: Vec::new(),
-            one_mode: false,
             warm: None,
             cache: None,
-            node: NodeOptions::default(),
-            framework: Framework::default(),
             lists: false,
         }
     }
@@ -249,59 +191,6 @@ impl Default for Listings {
     }
 }
 
-/// How a run treats a certain class of tests, such as tests marked SLOW.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Filter {
-    /// Runs only these tests.
-    Run,
-    /// Runs none of these tests.
-    Skip,
-    /// Runs these tests like any others.
-    #[default]
-    DontCare,
-}
-
-impl Filter {
-    /// Returns whether a test is left out. `is_of_kind` is true for a test of the class.
-    pub(crate) fn leaves_out(self, is_of_kind: bool) -> bool {
-        match self {
-            Self::Run => !is_of_kind,
-            Self::Skip => is_of_kind,
-            Self::DontCare => false,
-        }
-    }
-
-    /// Returns the option's value.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Run => "run",
-            Self::Skip => "skip",
-            Self::DontCare => "dontcare",
-        }
-    }
-}
-
-/// V8's runners, which differ in their flags and expectations (V8 13.3 `base_runner.py`).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Framework {
-    /// `run-tests.py`
-    #[default]
-    Standard,
-    /// `run-num-fuzzer.py`: tests run with the flags of its fuzzers. They may always time out or pass, regardless of
-    /// their expectations.
-    NumFuzzer,
-}
-
-impl Framework {
-    /// Returns V8's name for the runner, as used in reports.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Standard => "standard_runner",
-            Self::NumFuzzer => "num_fuzzer",
-        }
-    }
-}
-
 /// The engine that runs the tests.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Shell {
@@ -326,49 +215,15 @@ pub fn split_option(option: &'static str, value: &str) -> Result<Vec<String>, Op
     })
 }
 
-/// The options for a Node.js checkout.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct NodeOptions {
-    /// Words before each test's file (`--node-args`). Tests with expected output do not get them.
-    pub args: Vec<String>,
-    /// `PREFIX@SUFFIX`: words around each command, URL-encoded (`--special-command`).
-    pub special_command: Option<String>,
-    /// Whether all tests must fail (`--expect-fail`).
-    pub expect_fail: bool,
-    /// Whether tests run in a worker thread (`--worker`).
-    pub worker: bool,
-    /// Whether a test fails if V8 cannot optimize a function (`--check-deopts`).
-    pub check_deopts: bool,
-    /// Tests are skipped if the absolute path of their file contains one of these (`--skip-tests`).
-    pub skip_tests: Vec<String>,
-    /// Whether a test gets SIGABRT at its time limit (`--abort-on-timeout`).
-    pub abort_on_timeout: bool,
-    /// The value of `$type` in status files (`--type`); `None`: the runtime is asked.
-    pub build_type: Option<String>,
-    /// What the mark FLAKY does.
-    pub flaky_tests: FlakyTests,
+/// What Node's suites need to know about a run, besides their options.
+#[derive(Clone, Debug, Default)]
+pub struct NodeContext {
     /// The full names of tests that count as marked FLAKY (`--flaky-from-history`).
     pub known_flaky: Vec<String>,
-    /// Whether the caller has the variable ASAN, from which older versions take `$asan`.
-    pub has_asan_variable: bool,
     /// Where tests get their temporary directories; `None`: in that of the system.
     pub temp_dir: Option<PathBuf>,
     /// Whether tests are labelled with their modules (`--conformance`).
     pub by_module: bool,
-}
-
-/// What a run does with tests that are marked FLAKY (`--flaky-tests`).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum FlakyTests {
-    /// Runs them like any others.
-    #[default]
-    Run,
-    /// Skips them, and those marked SLOW.
-    Skip,
-    /// Runs them, and expects any outcome.
-    DontCare,
-    /// Reruns them until they are as expected, at most 99 times.
-    KeepRetrying,
 }
 
 /// One of several parts of all tests.

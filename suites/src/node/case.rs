@@ -25,7 +25,7 @@ use crate::kind::{
     CaseContext, FileError, Mode, OwnFlags, OwnTest, PreparedTest, SkippedByHost, TERM_GRACE,
     TestError, portable_arg,
 };
-use crate::kit::options::FlakyTests;
+use crate::kit::option_groups::FlakyTests;
 use crate::kit::owned;
 
 const ERROR_REPORTER: [&str; 2] = [
@@ -68,8 +68,8 @@ impl NodePrepared {
         let by_option = run
             .options
             .node
-            .skip_tests
-            .iter()
+            .skipped_texts()
+            .into_iter()
             .find(|part| path.to_string_lossy().contains(*part));
         let skipped = match by_option {
             Some(part) => Some((format!("--skip-tests={part}"), false)),
@@ -159,7 +159,7 @@ impl NodePrepared {
             {
                 words.extend(owned(&ERROR_REPORTER));
             }
-            words.extend_from_slice(&options.args);
+            words.extend_from_slice(&options.node_args);
             if options.check_deopts {
                 words.extend(owned(&[
                     "--trace-opt",
@@ -291,7 +291,7 @@ fn plain_case(
     let flaky = context
         .outcomes
         .has(Outcomes::FLAKY)
-        .then_some(options.flaky_tests);
+        .then_some(options.on_flaky());
     let excused = if flaky == Some(FlakyTests::DontCare) {
         excuse(&mut expectation)
     } else {

@@ -70,7 +70,7 @@ impl NodeCheckout {
             .map(special_command)
             .transpose()?
             .unwrap_or_default();
-        let runtime = Runtime::choose(options.host.as_deref(), &binary)?;
+        let runtime = Runtime::choose(options.suites.host.as_deref(), &binary)?;
         let status = status_files(run)?;
         let is_wrapped = !run.prefix.is_empty() || !around[0].is_empty();
         let facts = ask(run, &binary, &runtime, is_wrapped, warnings)?;
@@ -127,7 +127,11 @@ impl NodeCheckout {
             (
                 "asan",
                 switch(if self.own.asan_by_variable {
-                    options.has_asan_variable
+                    self.run
+                        .options
+                        .variables
+                        .get("ASAN")
+                        .is_some_and(|value| !value.is_empty())
                 } else {
                     facts.asan
                 }),

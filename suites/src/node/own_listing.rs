@@ -12,7 +12,7 @@ use crate::files::python::{PythonScript, option};
 use crate::files::select::{Pattern, Selector};
 use crate::kind::{RunFacts, RunnerQuery};
 use crate::kit::error::ListError;
-use crate::kit::options::FlakyTests;
+use crate::kit::option_groups::FlakyTests;
 
 const SCRIPT: PythonScript = PythonScript {
     purpose: "asks tools/test.py what it would run",
@@ -27,7 +27,7 @@ const MAX_NAMED: usize = 20;
 /// Returns the question of `runner verify`.
 pub fn query(run: &RunFacts) -> RunnerQuery {
     let options = &run.options;
-    let flaky_tests = match options.node.flaky_tests {
+    let flaky_tests = match options.node.on_flaky() {
         FlakyTests::Run => "run",
         FlakyTests::Skip => "skip",
         FlakyTests::DontCare => "dontcare",
@@ -126,7 +126,7 @@ fn arguments(run: &RunFacts) -> Vec<OsString> {
     let mut args = vec![
         option("--test-root", &run.test_root),
         option("--mode", run.build.mode.label()),
-        option("--skip-tests", node.skip_tests.join(",")),
+        option("--skip-tests", node.skipped_texts().join(",")),
     ];
     if let Program::Shell(binary) = run.engine() {
         args.push(option("--shell", binary.resolve(run.root())));
@@ -136,7 +136,11 @@ fn arguments(run: &RunFacts) -> Vec<OsString> {
             .timeout
             .map(|seconds| option("--timeout", seconds.to_string())),
     );
-    args.extend(node.args.iter().map(|word| option("--node-args", word)));
+    args.extend(
+        node.node_args
+            .iter()
+            .map(|word| option("--node-args", word)),
+    );
     args.extend(node.build_type.iter().map(|name| option("--type", name)));
     let switches = [
         (node.expect_fail, "--expect-fail"),

@@ -5,17 +5,19 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_messages::{Program, System, TestCase};
+use flotilla_options::keys;
 use flotilla_os::files::DiskSpace;
 
 use super::case::{self, NodePrepared};
 use super::checkout::NodeCheckout;
 use super::testcfg::{NodeTest, SuiteClass, Testcfg};
 use crate::files::select::NameFilter;
-use crate::kind::{Bound, CaseContext, Engine, Needs, OwnTest, TestKey};
 use crate::kind::{
-    FileError, PreparedTest, Scoring, Source, SuiteInfo, SuiteKind, TestError, TestFile, TestRef,
+    Bound, CaseContext, Engine, FileError, Needs, OwnTest, PreparedTest, Scoring, Source,
+    SuiteInfo, SuiteKind, TestError, TestFile, TestKey, TestRef,
 };
 use crate::kit::error::ReadError;
+use crate::kit::option_groups::NodeOptions;
 use crate::kit::place::Place;
 
 /// The files of V8 that tests of Node 18 to 25 read: `parallel/test-icu-minimum-version` and
@@ -132,28 +134,29 @@ fn has_room_for_copies(NodeCheckout { run, program, .. }: &NodeCheckout) -> Opti
     };
     let size = std::fs::metadata(binary.resolve(run.root())).ok()?.len();
     let processors = std::thread::available_parallelism().map_or(1, NonZeroUsize::get) as u64;
-    let temp_dir = run.options.node.temp_dir.clone();
+    let temp_dir = run.options.node_context.temp_dir.clone();
     let disk = DiskSpace::measure(temp_dir.unwrap_or_else(std::env::temp_dir), 0)?;
     Some(size.saturating_mul(processors * 3) <= disk.free)
 }
 
 impl SuiteKind for Arc<NodeSuite> {
     fn info(&self) -> SuiteInfo {
-        let options = &self.checkout.run.options.node;
+        let options = &self.checkout.run.options;
         // Node 18 `test/pseudo-tty/testcfg.py` lists no tests on Windows.
         let lacks_terminal =
             System::HOST == System::Windows && self.config.class == SuiteClass::Terminal;
         SuiteInfo {
             programs: vec![self.checkout.program.clone()],
             directories: vec![self.dir.path().to_owned()],
+            options: keys::<NodeOptions>(),
             is_serial: self.serial,
             keeps_lang: true,
             skipped: lacks_terminal.then_some("Windows has no pseudo-terminals for tests"),
             sources_choose: self.checkout.runtime.lacks_anything()
-                || !options.skip_tests.is_empty(),
+                || !options.node.skipped_texts().is_empty(),
             // Node's runner has no limit, and other runtimes fail many of these tests.
             allows_many_failures: true,
-            scoring: options.by_module.then_some(Scoring::ByModule),
+            scoring: options.node_context.by_module.then_some(Scoring::ByModule),
             ..SuiteInfo::default()
         }
     }

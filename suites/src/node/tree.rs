@@ -4,9 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-use crate::files::known::KnownCode;
-use flotilla_messages::CrashRule;
-use flotilla_messages::System;
+use flotilla_messages::{CrashRule, System};
 use flotilla_os::ReadRoot;
 
 use super::checkout::{NodeCheckout, testcfg};
@@ -16,6 +14,7 @@ use super::suite::{NodeSuite, is_serial};
 use super::testcfg::{SuiteClass, Testcfg, find, without_extension};
 use super::{own_listing, select};
 use crate::expectations::Vocabulary;
+use crate::files::known::KnownCode;
 use crate::files::select::{Pattern, Selector};
 use crate::kind::{
     Candidate, Conventions, DEFAULT, Layout, Loader, Opened, Opening, RunFacts, RunnerQuery,
@@ -123,8 +122,10 @@ impl NodeTree {
             tests: &tests,
             by_file_too: config.class == SuiteClass::Message,
         };
-        let (status, unknown_words) =
-            ruled.status(&checkout.rules()?, &self.run.options.node.known_flaky);
+        let (status, unknown_words) = ruled.status(
+            &checkout.rules()?,
+            &self.run.options.node_context.known_flaky,
+        );
         warnings.extend(unknown_words);
         let suite = NodeSuite {
             name: (*name).into(),

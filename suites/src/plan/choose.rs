@@ -374,7 +374,7 @@ impl<'a> SelectionContext<'a> {
         let entries = self.run.root().list(test_root).map_err(cannot)?;
         let mut entries: Vec<_> = entries.collect::<Result<_, _>>().map_err(cannot)?;
         // The root is the directory of suites only for the sake of these two.
-        if self.run.options.test_root.as_deref() == Some(Path::new("")) {
+        if self.run.options.suites.test_root.as_deref() == Some(Path::new("")) {
             entries.retain(|entry| entry.file_name() == "test" || entry.file_name() == "tests");
         }
         Ok(entries)

@@ -58,7 +58,7 @@ impl Tree {
         if !run.prefix.is_empty() {
             return Err(Bound::Prefix);
         }
-        if run.options.coverage_dir.is_some() {
+        if run.options.v8.sancov_dir.is_some() {
             return Err(Bound::Coverage);
         }
         let mut inputs = Inputs {
@@ -315,6 +315,7 @@ mod tests {
     use flotilla_messages::for_tests::PlainListRunner;
 
     use super::*;
+    use crate::SuiteOptions;
     use crate::kind::EMPTY;
     use crate::kit::options::{Listings, Options, Shell};
 
@@ -576,7 +577,10 @@ mod tests {
             let options = Options {
                 root: root.path().into(),
                 tests: vec![suite.into()],
-                shell_dir: Some("bin".into()),
+                suites: SuiteOptions {
+                    shell_dir: Some("bin".into()),
+                    ..SuiteOptions::default()
+                },
                 ..Options::default()
             };
             Tree::open(options).unwrap().inputs().unwrap()

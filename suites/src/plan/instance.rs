@@ -10,7 +10,7 @@ use super::narrow::Exclusion;
 use super::test::Test;
 use crate::expectations::{AppliedRule, Outcomes, TestSettings};
 use crate::kind::{CaseContext, OwnTest, Strictness, TestError, TestFlags, Variant};
-use crate::kit::options::{Filter, Framework};
+use crate::kit::option_groups::{Filter, Framework};
 use crate::syntax::filter::TestProperty;
 
 /// What tells an instance from the others of its test. It is packed into the low 16 bits of a
@@ -285,8 +285,14 @@ impl<'a> Instance<'a> {
         let possible = self.outcomes | suite.status.own().may(name, self.key.variant);
         let options = &tree.run.options;
         let may_be_selected = match reason {
-            SkipReason::Slow => options.slow_tests == Filter::Run && tree.is_slow(possible),
-            _ => options.pass_fail_tests == Filter::Run && possible.is_pass_or_fail(),
+            SkipReason::Slow => {
+                options.select.slow_tests.unwrap_or_default() == Filter::Run
+                    && tree.is_slow(possible)
+            }
+            _ => {
+                options.select.pass_fail_tests.unwrap_or_default() == Filter::Run
+                    && possible.is_pass_or_fail()
+            }
         };
         if may_be_selected { None } else { Some(reason) }
     }
@@ -321,9 +327,17 @@ impl<'a> Instance<'a> {
                     skip.reason = rule.reason.map(String::from);
                 }
             }
-            SkipReason::Slow => skip.rule = option("--slow-tests", options.slow_tests),
+            SkipReason::Slow => {
+                skip.rule = option(
+                    "--slow-tests",
+                    options.select.slow_tests.unwrap_or_default(),
+                )
+            }
             SkipReason::PassFail => {
-                skip.rule = option("--pass-fail-tests", options.pass_fail_tests);
+                skip.rule = option(
+                    "--pass-fail-tests",
+                    options.select.pass_fail_tests.unwrap_or_default(),
+                );
             }
             SkipReason::Flaky => skip.rule = option("--flaky-tests", Filter::Skip),
             SkipReason::SkippedByHost => {
@@ -396,7 +410,7 @@ impl<'a> Instance<'a> {
     /// Whether a predictable build lists the instance. A skipped one stays in, so that it is reported as skipped.
     pub fn suits_predictable_build(self) -> bool {
         let test = self.test;
-        if self.outcomes.has(Outcomes::SKIP) && !test.tree.run.options.run_skipped {
+        if self.outcomes.has(Outcomes::SKIP) && !test.tree.run.options.select.run_skipped {
             return true;
         }
         let expects = |flags: Option<TestFlags<'_>>| self.expectation(flags);
@@ -409,7 +423,7 @@ impl<'a> Instance<'a> {
     /// Whether the number fuzzer's expectations apply. They apply to all instances that run (V8 13.3
     /// `standard_runner.py`: `_create_expectation_proc`).
     fn is_fuzzed(self) -> bool {
-        self.test.tree.run.options.framework == Framework::NumFuzzer && self.runs()
+        self.test.tree.run.options.v8.framework == Framework::NumFuzzer && self.runs()
     }
 
     /// Whether the instance runs, as opposed to being only listed.
@@ -449,7 +463,7 @@ impl<'a> Instance<'a> {
             case.retries = None;
         }
         if suite.info.keeps_lang && !tree.keeps_lang() {
-            let lang = tree.run.options.lang.as_deref();
+            let lang = tree.run.options.variables.get("LANG").map(String::as_str);
             set_lang(&mut case.env, &mut case.unset_env, lang);
             for setup in case.preparing_commands_mut() {
                 set_lang(&mut setup.env, &mut setup.unset_env, lang);

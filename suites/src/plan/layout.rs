@@ -4,11 +4,13 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use flotilla_options::keys;
 use flotilla_os::PathExt;
 
 use crate::files::select::Selector;
 use crate::kind::{Layout, Loader, RunFacts, RunnerQuery, TestFlags, any_suite};
 use crate::kit::error::{OpenError, OwnRunnerError, ReadError};
+use crate::kit::option_groups::{NodeOptions, V8Options};
 use crate::kit::options::Options;
 use crate::node::NodeTree;
 use crate::v8::V8Tree;
@@ -34,6 +36,18 @@ impl Layout {
             Self::Plain
         }
     }
+
+    /// Whether the layout applies the option with this key to all of its suites.
+    pub(super) fn uses_option(self, key: &str) -> bool {
+        match self {
+            Self::Plain => false,
+            Self::V8 => {
+                keys::<V8Options>().iter().any(|own| own == key)
+                    && !V8Options::FOR_OWN_SUITES.contains(&key)
+            }
+            Self::Node => NodeOptions::FOR_ALL_SUITES.contains(&key),
+        }
+    }
 }
 
 /// A layout that was read for one run, with its build.
@@ -51,11 +65,13 @@ impl Checkout {
     /// A problem with the options, the build's configuration or the tree's tables.
     pub fn read(options: Options) -> Result<Self, OpenError> {
         Ok(
-            match Layout::at(&options.root, options.test_root.as_deref()) {
+            match Layout::at(&options.root, options.suites.test_root.as_deref()) {
                 Layout::V8 => Self::V8(Arc::new(V8Tree::read(options)?)),
                 Layout::Node => Self::Node(NodeTree::read(options)?),
                 Layout::Plain => {
-                    if options.outdir != Options::default().outdir && options.shell_dir.is_none() {
+                    if options.outdir != Options::default().outdir
+                        && options.suites.shell_dir.is_none()
+                    {
                         let dir = options.root.join(&options.outdir);
                         options.root.list(&dir).map_err(ReadError::at(&dir))?;
                     }
@@ -209,6 +225,7 @@ pub fn has_suite(suites: &Path, name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Test262Options;
     use crate::kit::for_tests::tree;
     use crate::plan::products::Products;
     use crate::plan::repeats::Repeats;
@@ -257,7 +274,10 @@ mod tests {
         let features = vec!["-Temporal".into()];
         let options = Options {
             root: root.path().into(),
-            features,
+            test262: Test262Options {
+                features,
+                ..Test262Options::default()
+            },
             ..Options::default()
         };
         Products::new(vec![Tree::open(options).unwrap()], Repeats::Once).unwrap()
@@ -277,13 +297,9 @@ mod tests {
                 && v8.may_lack_data("mozilla")
                 && !v8.may_lack_data("test262")
         );
-        let ignored = |products: &Products| {
-            products
-                .warnings()
-                .iter()
-                .any(|text| text.contains("--features"))
-        };
-        assert!(ignored(&v8), "{:?}", v8.warnings());
+        let ignored =
+            |products: &Products| !products.unused_options(&["features".into()]).is_empty();
+        assert!(ignored(&v8));
 
         let test262 = opened(&[
             ("harness/assert.js", ""),
@@ -295,6 +311,6 @@ mod tests {
                 && test262.scoring() == Some(crate::Scoring::ByFeature)
                 && !test262.may_lack_data("test262")
         );
-        assert!(!ignored(&test262), "{:?}", test262.warnings());
+        assert!(!ignored(&test262));
     }
 }

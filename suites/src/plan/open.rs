@@ -15,11 +15,11 @@ use super::test::{Cache, Skipped};
 use super::tree::{Gaps, Suite, Tree};
 use super::unused::{file_warnings, other_suites};
 use crate::expectations::entries::Layer;
-use crate::expectations::{EntryFile, Expectations, Reading};
-use crate::expectations::{Purpose, read_given};
+use crate::expectations::{EntryFile, Expectations, Purpose, Reading, read_given};
 use crate::files::select::{NameFilter, Origin, Pattern, Selector};
 use crate::kind::{Candidate, DEFAULT, Missing, Opening, RunFacts, UnknownCode, Variant};
 use crate::kit::error::OpenError;
+use crate::kit::option_groups::SuiteOptions;
 use crate::kit::options::Options;
 use crate::kit::place::Place;
 
@@ -347,7 +347,7 @@ fn selected_variants(run: &RunFacts) -> Result<Vec<Variant>, OpenError> {
     let list = if run.build.runs_default_only {
         Some(DEFAULT)
     } else {
-        run.options.variants.as_deref()
+        run.options.select.variants.as_deref()
     };
     let variants = run.variants.select(list)?;
     if variants.len() > InstanceKey::MAX_VARIANTS {
@@ -396,15 +396,15 @@ fn expectations(
     let run = among.run;
     let suites: Vec<&str> = directories.iter().map(String::as_str).collect();
     let mut files = Vec::new();
-    let Options {
+    let SuiteOptions {
         expectations,
-        skip_lists,
+        skip_list,
         ..
-    } = &run.options;
+    } = &run.options.suites;
     let expectations = expectations
         .iter()
         .map(|path| (path, "--expectations", Purpose::Expectations));
-    let skip_lists = skip_lists
+    let skip_lists = skip_list
         .iter()
         .map(|path| (path, "--skip-list", Purpose::Skips));
     for (path, option, purpose) in expectations.chain(skip_lists) {
@@ -428,6 +428,7 @@ fn expectations(
                 .root()
                 .text(
                     run.options
+                        .suites
                         .test262
                         .clone()
                         .unwrap_or_default()

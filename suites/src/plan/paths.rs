@@ -56,7 +56,8 @@ impl Places<'_> {
         let is_above =
             |path: &Path| self.test_root.starts_with(path) && path.starts_with(self.root);
         let path = normalize(&self.here.unwrap_or(self.root).join(text));
-        path.is_dir() && is_above(&path)
+        // Like any path of tests, that of the directory of suites may also begin at the root.
+        path.is_dir() && is_above(&path) || self.root.join(text) == self.test_root
     }
 
     /// Returns the files or directories that a path can mean. The most likely ones come first.
@@ -157,7 +158,8 @@ mod tests {
         })
     }
 
-    const FILES: [&str; 11] = [
+    const FILES: [&str; 12] = [
+        "test/mjsunit/mjsunit.status",
         "test/mjsunit/array-sort.js",
         "test/mjsunit/es6/module.mjs",
         "test/mjsunit/both.js",

@@ -14,6 +14,7 @@ use flotilla_messages::{
     CaseId, Cases, CrashRule, Entry, Labels, Program, SkippedTest, TestCase, TestName, Trial,
     Unrunnable, history_key,
 };
+use flotilla_options::keys;
 
 use super::description::Description;
 use super::inputs::Inputs;
@@ -23,6 +24,7 @@ use super::tree::{Gaps, Suite, Tree};
 use crate::files::select::Unmatched;
 use crate::kind::{Bound, Conventions, Scoring};
 use crate::kit::error::{EngineError, OpenError, ReadError};
+use crate::kit::option_groups::{NodeOptions, Test262Options, V8Options};
 
 /// How the environment of all tests of a run differs from the caller's.
 #[derive(Clone, Copy, Debug, Default)]
@@ -357,6 +359,26 @@ impl Products {
     /// Returns a test's stable id without making its case, or `None` if there is no such test.
     pub fn stable_id(&self, id: CaseId) -> Option<String> {
         self.instance(id).map(Instance::stable_id)
+    }
+
+    /// Returns a warning for each of these keys whose option only some suites have, if no selected suite uses it.
+    pub fn unused_options(&self, typed: &[String]) -> Vec<String> {
+        let groups = [
+            (keys::<V8Options>(), "V8's own suites"),
+            (keys::<NodeOptions>(), "Node's own suites"),
+            (keys::<Test262Options>(), "test262 on any engine"),
+        ];
+        let mut warnings = Vec::new();
+        for (keys, suites) in groups {
+            for key in keys {
+                if typed.contains(&key) && !self.trees().any(|tree| tree.uses_option(&key)) {
+                    warnings.push(format!(
+                        "--{key} has no effect on the selected tests: it is for {suites}"
+                    ));
+                }
+            }
+        }
+        warnings
     }
 
     /// Returns warnings that stop no test from running, each once.

@@ -40,6 +40,7 @@ impl Project {
     pub fn read(mut options: Options) -> Result<Self, OpenError> {
         options.root = options.root.at(normalize(&options.root));
         options
+            .suites
             .test_root
             .get_or_insert_with(|| default_test_root(&options.root).into());
         let test_root = options.test_root();

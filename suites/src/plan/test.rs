@@ -110,7 +110,7 @@ impl<'a> Test<'a> {
     /// Returns the rule that skips one of the test's features. Reads its source only if there are such rules.
     pub fn feature_rule(self) -> Option<AppliedRule<'a>> {
         let status = &self.suite.status;
-        if self.tree.run.options.run_skipped || !status.skips_features() {
+        if self.tree.run.options.select.run_skipped || !status.skips_features() {
             return None;
         }
         self.ask_if_source_chooses(|source| status.feature_rule(source.features()))?
@@ -212,7 +212,7 @@ impl<'a> Test<'a> {
             });
             instances.extend(answered.iter().map(|it| self.instance(it.key)));
         }
-        if self.tree.run.options.one_mode && self.strictness() == Strictness::Both {
+        if self.tree.run.options.test262.one_mode && self.strictness() == Strictness::Both {
             instances.retain(|instance| !instance.key.strict);
         }
         instances.retain(|instance| instance.passes_filters(past));

@@ -4,10 +4,9 @@ use std::collections::{BTreeSet, HashSet};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
-use super::answer::{Answer, Answered};
-use crate::kind::TestRef;
 use flotilla_messages::{CaseId, Cases, Entry, TestCase, TestName, Unrunnable};
 
+use super::answer::{Answer, Answered};
 use super::instance::{Instance, InstanceKey, Listed, SkipReason};
 use super::narrow::Narrowing;
 use super::project::Project;
@@ -15,9 +14,11 @@ use super::test::{Cache, Skipped, Test};
 use super::test_files::{StartOrder, TestFiles};
 use crate::expectations::{EntryFile, Expectations, Outcomes, Subject};
 use crate::files::select::{NameFilter, Origin, Pattern, Selector};
-use crate::kind::{Missing, RunFacts, Source, SuiteInfo, SuiteKind, TestFile, TestKey, Variant};
+use crate::kind::{
+    Missing, RunFacts, Source, SuiteInfo, SuiteKind, TestFile, TestKey, TestRef, Variant,
+};
 use crate::kit::error::{OpenError, ReadError};
-use crate::kit::options::FlakyTests;
+use crate::kit::option_groups::FlakyTests;
 
 /// A test tree, opened for one run. It knows all selected tests, and how to run each of them.
 ///
@@ -79,6 +80,15 @@ impl Tree {
             warnings.extend_from_slice(&found.warnings);
         }
         warnings
+    }
+
+    /// Whether the layout or a selected suite uses the option with this key.
+    pub(super) fn uses_option(&self, key: &String) -> bool {
+        self.run.rules.layout.uses_option(key)
+            || self
+                .suites
+                .iter()
+                .any(|suite| suite.info.options.contains(key))
     }
 
     /// True if all tests get the caller's LANG, false if V8's runner would set it for any of them.
@@ -221,16 +231,23 @@ impl Tree {
     /// Returns why a test with these outcomes is left out (V8's `StatusFileFilterProc`), if it is.
     pub(super) fn skip_reason(&self, outcomes: Outcomes) -> Option<SkipReason> {
         let options = &self.run.options;
-        if outcomes.has(self.skip_words()) && !options.run_skipped {
+        if outcomes.has(self.skip_words()) && !options.select.run_skipped {
             Some(SkipReason::Rule)
-        } else if options.slow_tests.leaves_out(self.is_slow(outcomes)) {
+        } else if options
+            .select
+            .slow_tests
+            .unwrap_or_default()
+            .leaves_out(self.is_slow(outcomes))
+        {
             Some(SkipReason::Slow)
         } else if options
+            .select
             .pass_fail_tests
+            .unwrap_or_default()
             .leaves_out(outcomes.is_pass_or_fail())
         {
             Some(SkipReason::PassFail)
-        } else if options.node.flaky_tests == FlakyTests::Skip
+        } else if options.node.on_flaky() == FlakyTests::Skip
             && outcomes.has(Outcomes::FLAKY | Outcomes::SLOW)
         {
             Some(SkipReason::Flaky)

@@ -68,7 +68,7 @@ impl Test262Loader {
     pub fn new(run: &Arc<RunFacts>) -> Option<Self> {
         let root = run.root();
         let own = || is_root(root).then(PathBuf::new);
-        let dir = run.options.test262.clone().or_else(own)?;
+        let dir = run.options.suites.test262.clone().or_else(own)?;
         Some(Self {
             checkout: root.at(normalize(&root.join(dir))),
             run: Arc::clone(run),
@@ -120,7 +120,7 @@ impl Test262Loader {
         }
         let suite = Test262Suite {
             host,
-            features: FeatureFilter::read(&self.checkout, &run.options.features)?,
+            features: FeatureFilter::read(&self.checkout, &run.options.test262.features)?,
             program,
             ahead: Default::default(),
             place: run.relative(&self.checkout).to_owned(),

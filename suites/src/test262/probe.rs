@@ -78,7 +78,7 @@ const CANNOT_BLOCK: &str = "typeof Atomics === 'object' && (function () { \
 /// # Errors
 /// A host that cannot be read, or a shell on which tests cannot run.
 pub fn host_of(run: &RunFacts) -> Result<(Host, Option<String>), HostError> {
-    let shell = match (&run.options.host, run.engine()) {
+    let shell = match (&run.options.suites.host, run.engine()) {
         (Some(name), _) => return Ok((Host::load(name)?, None)),
         (None, Program::Builtin) => return Ok((Host::builtin()?, None)),
         (None, Program::Shell(shell)) => shell.relative(),

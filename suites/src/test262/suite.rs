@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 use flotilla_messages::{Program, Trial};
+use flotilla_options::keys;
 
 use super::case::Test262Prepared;
 use super::choice::FeatureFilter;
@@ -17,6 +18,7 @@ use crate::kind::{
     SuiteKind, TestError, TestKey, TestRef,
 };
 use crate::kit::error::ReadError;
+use crate::kit::option_groups::Test262Options;
 
 /// The directory of the tests, relative to the root.
 pub const TESTS: &str = "test";
@@ -51,7 +53,8 @@ impl Test262Suite {
             build,
             ..
         } = &*self.run;
-        let is_plain = prefix.is_empty() && build.extra_flags.is_empty() && options.host.is_none();
+        let is_plain =
+            prefix.is_empty() && build.extra_flags.is_empty() && options.suites.host.is_none();
         if self.program == Program::Builtin && is_plain {
             return Vec::new();
         }
@@ -67,6 +70,7 @@ impl SuiteKind for Arc<Test262Suite> {
         SuiteInfo {
             programs: vec![self.program.clone()],
             directories: vec![self.run.root().join(&self.place)],
+            options: keys::<Test262Options>(),
             trials: self.trials(),
             skipped: self.run.build.skips_other_suites(),
             // The tests quote the specification and each other, while their paths say exactly what they test.

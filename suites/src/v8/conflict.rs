@@ -249,7 +249,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::kit::options::Framework;
+    use crate::kit::option_groups::Framework;
     use crate::v8::dialect::{NEWEST, V9_2};
 
     fn tables() -> Tables {
@@ -262,7 +262,7 @@ mod tests {
         let mut tables = Tables::read(
             &std::path::Path::new("/nonexistent").into(),
             &V9_2,
-            Framework::Standard,
+            Framework::StandardRunner,
         )
         .unwrap();
         tables.variants = vec![

@@ -73,7 +73,7 @@ pub fn read(options: &Options, dialect: &Dialect, mode: Mode) -> Tables {
             &LISTS,
         ),
         per_extra_flag: reader.or_empty(VARIANTS_FILE, "INCOMPATIBLE_FLAGS_PER_EXTRA_FLAG", &LISTS),
-        runner_flags: reader.runner_flags(options.framework.as_str()),
+        runner_flags: reader.runner_flags(options.v8.framework.as_str()),
         // The flags of debug builds are in code since V8 11.1.
         debug_flags: owned(dialect.debug_flags),
         slow_archs: reader.or_empty(BUILD_CONFIG, "SLOW_ARCHS", &STRINGS),
@@ -88,10 +88,10 @@ pub fn read(options: &Options, dialect: &Dialect, mode: Mode) -> Tables {
         }
         None => tables.release_flags = reader.or_empty(BASE_RUNNER, "RELEASE_FLAGS", &STRINGS),
     }
-    if options.gc_stress {
+    if options.v8.gc_stress {
         tables.gc_stress_flags = reader.or_empty(STANDARD_RUNNER, "GC_STRESS_FLAGS", &STRINGS);
     }
-    if options.random_gc_stress {
+    if options.v8.random_gc_stress {
         tables.random_gc_stress_flags =
             reader.or_empty(STANDARD_RUNNER, "RANDOM_GC_STRESS_FLAGS", &STRINGS);
     }

@@ -1,15 +1,15 @@
 //! Asks V8's own runner which tests it would run with the options of a run.
 
-use crate::files::known::KnownCode;
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use super::V8Tree;
+use crate::files::known::KnownCode;
 use crate::files::python::{PythonScript, option};
 use crate::files::select::{Pattern, Selector};
 use crate::kind::{RunFacts, RunnerQuery};
-use crate::kit::options::Framework;
+use crate::kit::option_groups::Framework;
 
 const SCRIPT: PythonScript = PythonScript {
     purpose: "asks tools/run-tests.py what it would run",
@@ -37,8 +37,18 @@ pub fn query(tree: &V8Tree, selectors: &[Selector]) -> RunnerQuery {
     let mut args = options(run);
     args.extend([
         option("--command-prefix", &run.options.command_prefix),
-        option("--slow-tests", run.options.slow_tests.as_str()),
-        option("--pass-fail-tests", run.options.pass_fail_tests.as_str()),
+        option(
+            "--slow-tests",
+            run.options.select.slow_tests.unwrap_or_default().as_str(),
+        ),
+        option(
+            "--pass-fail-tests",
+            run.options
+                .select
+                .pass_fail_tests
+                .unwrap_or_default()
+                .as_str(),
+        ),
     ]);
     if let Some(shard) = run.options.shard {
         args.push(option("--shard-run", shard.run.to_string()));
@@ -91,7 +101,7 @@ pub fn question(tree: &V8Tree, selectors: &[&Selector]) -> RunnerQuery {
     args.extend(options(run));
     args.extend(selections.into_iter().map(OsString::from));
     // The usual limits are enough for the default suites in four variants.
-    let variants = run.variants.select(run.options.variants.as_deref());
+    let variants = run.variants.select(run.options.select.variants.as_deref());
     let mut patience = variants.map_or(1, |it| it.len().div_ceil(4));
     if selectors.iter().any(|it| it.suite == "test262") {
         patience *= 10;
@@ -155,6 +165,7 @@ fn options(run: &RunFacts) -> Vec<OsString> {
     ];
     args.extend(
         options
+            .select
             .variants
             .iter()
             .map(|list| option("--variants", list.replace(' ', ""))),
@@ -172,23 +183,24 @@ fn options(run: &RunFacts) -> Vec<OsString> {
     );
     args.extend(
         options
-            .coverage_dir
+            .v8
+            .sancov_dir
             .iter()
             .map(|dir| option("--sancov-dir", dir)),
     );
     let switches = [
-        (options.run_skipped, "--run-skipped"),
-        (options.no_harness, "--no-harness"),
-        (options.isolates, "--isolates"),
-        (options.gc_stress, "--gc-stress"),
-        (options.random_gc_stress, "--random-gc-stress"),
-        (options.novfp3, "--novfp3"),
+        (options.select.run_skipped, "--run-skipped"),
+        (options.v8.no_harness, "--no-harness"),
+        (options.v8.isolates, "--isolates"),
+        (options.v8.gc_stress, "--gc-stress"),
+        (options.v8.random_gc_stress, "--random-gc-stress"),
+        (options.v8.novfp3, "--novfp3"),
         (
-            options.slow_simulator_tests,
+            options.v8.dont_skip_slow_simulator_tests,
             "--dont-skip-slow-simulator-tests",
         ),
         (
-            options.framework == Framework::NumFuzzer,
+            options.v8.framework == Framework::NumFuzzer,
             "--framework=num_fuzzer",
         ),
     ];

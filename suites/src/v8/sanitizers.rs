@@ -10,9 +10,8 @@ use flotilla_messages::System;
 
 use super::build::V8Build;
 use super::dialect::{Dialect, Layout, Property};
-use crate::kit::host_arch;
 use crate::kit::options::Options;
-use crate::kit::owned;
+use crate::kit::{host_arch, owned};
 
 /// The program that turns addresses into names. It is passed only if the tree has it: given a path that does not exist,
 /// sanitizers would not look for another symbolizer.
@@ -33,7 +32,7 @@ pub fn environment(
     let mut variables: BTreeMap<&str, Vec<String>> = BTreeMap::new();
 
     // The options for coverage replace those of AddressSanitizer, as in V8.
-    if let Some(dir) = &options.coverage_dir {
+    if let Some(dir) = &options.v8.sancov_dir {
         let words = variables.entry("ASAN_OPTIONS").or_default();
         words.extend(["coverage=1".into(), format!("coverage_dir={}", quoted(dir))]);
         words.extend(symbolizer.clone());
@@ -93,7 +92,7 @@ pub fn environment(
 
     let mut environment = BTreeMap::new();
     for (name, mut words) in variables {
-        words.extend(options.sanitizer_options.get(name).cloned());
+        words.extend(options.variables.get(name).cloned());
         environment.insert(name.into(), words.join(separator(name)));
     }
     if build.is("sandbox_hardware_support") {
@@ -114,7 +113,7 @@ pub fn adapted_sanitizer_options(variable: &str, theirs: &str, options: &Options
         Some(("external_symbolizer_path" | "suppressions", file)) => root.join(file).is_file(),
         _ => !word.is_empty(),
     });
-    words.extend(options.sanitizer_options.get(variable).map(String::as_str));
+    words.extend(options.variables.get(variable).map(String::as_str));
     words.join(separator(variable))
 }
 
@@ -155,6 +154,7 @@ mod tests {
     use std::fs;
 
     use super::*;
+    use crate::V8Options;
     use crate::v8::dialect::{V5_4, V7_0, V9_2};
 
     /// Returns the variables for a build with these properties.
@@ -169,10 +169,9 @@ mod tests {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, "").unwrap();
         }
-        let build_with = with.iter().map(|word| (*word).into()).collect();
         let mut options = Options {
             root: root.path().into(),
-            build_with,
+            v8: V8Options::made_with(with),
             ..Options::default()
         };
         change(&mut options);
@@ -185,7 +184,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let options = Options {
             root: root.path().into(),
-            build_with: ["asan".into()].into(),
+            v8: V8Options::made_with(&["asan"]),
             ..Options::default()
         };
         let build = V8Build::read(&options, &V9_2, false).unwrap();
@@ -203,8 +202,7 @@ mod tests {
     fn a_plain_build_gets_no_sanitizer_options() {
         assert!(variables(&V9_2, &[], |_| ()).is_empty());
         let own = |options: &mut Options| {
-            options
-                .sanitizer_options
+            std::sync::Arc::make_mut(&mut options.variables)
                 .insert("ASAN_OPTIONS".into(), "x=1".into());
         };
         assert!(
@@ -252,8 +250,7 @@ mod tests {
     #[test]
     fn what_the_caller_says_comes_last() {
         let own = |options: &mut Options| {
-            options
-                .sanitizer_options
+            std::sync::Arc::make_mut(&mut options.variables)
                 .insert("ASAN_OPTIONS".into(), "detect_leaks=0".into());
         };
         assert!(
@@ -263,7 +260,7 @@ mod tests {
 
     #[test]
     fn coverage_goes_to_its_directory_in_any_build() {
-        let dir = |options: &mut Options| options.coverage_dir = Some("/tmp/a b".into());
+        let dir = |options: &mut Options| options.v8.sancov_dir = Some("/tmp/a b".into());
         let symbolizer = format!("external_symbolizer_path={SYMBOLIZER}");
         let expected = format!("coverage=1:coverage_dir=\"/tmp/a b\":{symbolizer}");
         assert_eq!(

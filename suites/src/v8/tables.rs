@@ -11,7 +11,7 @@ use super::runner_source::StatusWords;
 use super::table_file::TableFile;
 use crate::kind::{Lists, Variant, Variants};
 use crate::kit::error::OpenError;
-use crate::kit::options::Framework;
+use crate::kit::option_groups::Framework;
 use crate::kit::owned;
 use crate::syntax::python::ModuleValue;
 
@@ -375,7 +375,7 @@ mod tests {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         }
-        let tables = Tables::read(&root.path().into(), &V9_2, Framework::Standard);
+        let tables = Tables::read(&root.path().into(), &V9_2, Framework::StandardRunner);
         (root, tables)
     }
 
@@ -482,15 +482,18 @@ mod tests {
                 .runner_flags
         };
         let both = "DEFAULT_FLAGS = {'standard_runner': ['--s'], 'num_fuzzer': ['--f']}\n";
-        assert_eq!(flags(&[(BASE_RUNNER, both)], Framework::Standard), ["--s"]);
+        assert_eq!(
+            flags(&[(BASE_RUNNER, both)], Framework::StandardRunner),
+            ["--s"]
+        );
         assert_eq!(flags(&[(BASE_RUNNER, both)], Framework::NumFuzzer), ["--f"]);
         let before = [(STANDARD_RUNNER, "EXTRA_DEFAULT_FLAGS = ['--e']\n")];
-        assert_eq!(flags(&before, Framework::Standard), ["--e"]);
+        assert_eq!(flags(&before, Framework::StandardRunner), ["--e"]);
         assert_eq!(
             flags(&before, Framework::NumFuzzer),
             V9_2.number_fuzzer_flags
         );
-        assert!(flags(&[(STANDARD_RUNNER, "A = 1\n")], Framework::Standard).is_empty());
+        assert!(flags(&[(STANDARD_RUNNER, "A = 1\n")], Framework::StandardRunner).is_empty());
     }
 
     #[test]

@@ -3,8 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use flotilla_messages::CrashRule;
-use flotilla_messages::{Arg, Program, System};
+use flotilla_messages::{Arg, CrashRule, Program, System};
 
 use super::build::variables::{check_keys, variables};
 use super::build::{V8Build, config_of};
@@ -70,7 +69,7 @@ impl V8Tree {
         let tables = if detected.newer && has_runner {
             newer_tables::read(&options, dialect, build.mode)
         } else {
-            Tables::read(root, dialect, options.framework)?
+            Tables::read(root, dialect, options.v8.framework)?
         };
 
         let mut groups = tables.groups.clone().unwrap_or_default();
@@ -142,7 +141,7 @@ impl V8Tree {
     pub fn warnings(&self) -> Vec<String> {
         let options = &self.run.options;
         let mut warnings = Vec::from_iter(self.detected.warning());
-        let mut unheeded = options.build_with.clone();
+        let mut unheeded = options.v8.build.names();
         unheeded.retain(|with| !self.build.was_made_with(with));
         if !unheeded.is_empty() && self.build.config.is_some() {
             let names = unheeded.join(", ");
@@ -265,7 +264,10 @@ fn effects(
         // In V8 3 to 5, builds with sanitizers still run in variants that were named.
         Layout::PerMode => {
             (build.has(Property::Msan) || build.has(Property::Tsan))
-                && matches!(options.variants.as_deref(), None | Some("exhaustive"))
+                && matches!(
+                    options.select.variants.as_deref(),
+                    None | Some("exhaustive")
+                )
         }
     };
     Ok(Build {
@@ -314,16 +316,16 @@ fn extra_flags(
     for value in &options.extra_flags {
         flags.extend(split_option("--extra-flags", value)?);
     }
-    if options.gc_stress {
+    if options.v8.gc_stress {
         flags.extend_from_slice(&tables.gc_stress_flags);
     }
-    if options.random_gc_stress {
+    if options.v8.random_gc_stress {
         flags.extend_from_slice(&tables.random_gc_stress_flags);
     }
     if build.has(Property::Asan) && !dialect.asan_flags_for_d8 {
         flags.extend(owned(dialect.asan_flags));
     }
-    if options.novfp3 {
+    if options.v8.novfp3 {
         flags.push("--noenable-vfp3".into());
     }
     if build.has(Property::Predictable) {

@@ -44,7 +44,7 @@ pub struct WptLoader {
 impl WptLoader {
     /// Returns the loader if `--wpt` names a checkout.
     pub fn new(run: &Arc<RunFacts>) -> Option<Self> {
-        let dir = run.root().join(run.options.wpt.as_ref()?);
+        let dir = run.root().join(run.options.suites.wpt.as_ref()?);
         Some(Self {
             checkout: run.root().at(normalize(&dir)),
             run: Arc::clone(run),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use flotilla_messages::{Arg, Cases, Judge, Outcome, Program, TemplateRules, TestCase};
-use flotilla_suites::{Options, Tree};
+use flotilla_suites::{Options, SelectOptions, Tree, V8Options};
 use tempfile::TempDir;
 
 use crate::trees::*;
@@ -23,9 +23,12 @@ fn a_command_line_has_its_parts_in_order() {
         ),
     ]);
     let options = Options {
-        variants: Some("jitless".into()),
         extra_flags: vec!["--e1 --e2".into(), "'--e 3'".into()],
         command_prefix: "nice -n 5".into(),
+        select: SelectOptions {
+            variants: Some("jitless".into()),
+            ..options(&root, &[]).select
+        },
         ..options(&root, &[])
     };
     let (case, argv) = only_case(&Tree::open(options.clone()).unwrap());
@@ -67,9 +70,12 @@ fn a_command_line_has_its_parts_in_order() {
     );
 
     let isolates = Options {
-        isolates: true,
-        no_harness: true,
         command_prefix: String::new(),
+        v8: V8Options {
+            isolates: true,
+            no_harness: true,
+            ..options.v8
+        },
         ..options
     };
     let (_, argv) = only_case(&Tree::open(isolates).unwrap());
@@ -139,7 +145,10 @@ fn a_contradicted_variant_makes_a_test_expected_to_fail() {
         ("test/mjsunit/b.js", ""),
     ]);
     let found = Tree::open(Options {
-        variants: Some("default,jitless".into()),
+        select: SelectOptions {
+            variants: Some("default,jitless".into()),
+            ..options(&root, &[]).select
+        },
         ..options(&root, &[])
     })
     .unwrap();
@@ -347,7 +356,10 @@ fn older_versions_have_their_own_order_and_directives() {
     let command = |root: &TempDir| {
         let options = Options {
             extra_flags: vec!["--x".into()],
-            variants: Some("stress".into()),
+            select: SelectOptions {
+                variants: Some("stress".into()),
+                ..options(root, &["mjsunit"]).select
+            },
             ..options(root, &["mjsunit"])
         };
         let found = Tree::open(options).unwrap();

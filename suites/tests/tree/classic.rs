@@ -3,7 +3,7 @@
 use std::fs;
 
 use flotilla_messages::{Cases, Judge, Outcome, Program, TestCase};
-use flotilla_suites::{OpenError, Options, Tree};
+use flotilla_suites::{OpenError, Options, SelectOptions, Tree, V8Options};
 use tempfile::TempDir;
 
 use super::trees::{NO_RULES, options, running, tree};
@@ -78,8 +78,11 @@ fn command_lines_have_the_order_of_their_time() {
         &["x64.debug"],
     );
     let found = Tree::open(Options {
-        variants: Some("dev,more".into()),
         extra_flags: vec!["--extra".into()],
+        select: SelectOptions {
+            variants: Some("dev,more".into()),
+            ..options(&root, &["mjsunit"]).select
+        },
         ..options(&root, &["mjsunit"])
     })
     .unwrap();
@@ -133,7 +136,10 @@ fn message_tests_run_in_preparser_too_and_their_exit_code_does_not_count() {
     ];
     let root = classic(&files, &["x64.debug"]);
     let found = Tree::open(Options {
-        variants: Some("default".into()),
+        select: SelectOptions {
+            variants: Some("default".into()),
+            ..options(&root, &["message"]).select
+        },
         ..options(&root, &["message"])
     })
     .unwrap();
@@ -222,7 +228,10 @@ fn a_tree_of_2012_has_status_files_in_lines_and_skips_what_is_slow() {
     let root = tree(&files);
     fs::create_dir_all(root.path().join("out/x64.release")).unwrap();
     let only = Options {
-        variants: Some("stress".into()),
+        select: SelectOptions {
+            variants: Some("stress".into()),
+            ..options(&root, &["mjsunit", "preparser"]).select
+        },
         ..options(&root, &["mjsunit", "preparser"])
     };
     assert_eq!(
@@ -266,11 +275,13 @@ fn what_the_build_was_made_with_can_be_said() {
         ("test/mjsunit/a.js", ""),
     ];
     let root = classic(&files, &["x64.release"]);
-    let count = |build_with: &[&str]| {
-        let build_with = build_with.iter().map(|with| (*with).into()).collect();
+    let count = |with: &[&str]| {
         let found = Tree::open(Options {
-            build_with,
-            variants: Some("default".into()),
+            v8: V8Options::made_with(with),
+            select: SelectOptions {
+                variants: Some("default".into()),
+                ..options(&root, &["mjsunit"]).select
+            },
             ..options(&root, &["mjsunit"])
         });
         running(&found.unwrap()).len()
@@ -299,11 +310,13 @@ fn options_say_what_a_configuration_of_their_time_does_not() {
     ];
     let root = classic(&files, &[]);
     let open = |with: &[&str]| {
-        let build_with = with.iter().map(|with| (*with).into()).collect();
         let only = Some("default".into());
         Tree::open(Options {
-            build_with,
-            variants: only,
+            v8: V8Options::made_with(with),
+            select: SelectOptions {
+                variants: only,
+                ..options(&root, &["mjsunit"]).select
+            },
             ..options(&root, &["mjsunit"])
         })
         .unwrap()
@@ -335,8 +348,11 @@ fn builds_that_run_one_variant_leave_named_ones_and_those_of_suites() {
     let root = classic(&files, &["x64.release"]);
     let variants = |with: &str, variants: Option<&str>| {
         let found = Tree::open(Options {
-            build_with: vec![with.into()],
-            variants: variants.map(Into::into),
+            v8: V8Options::made_with(&[with]),
+            select: SelectOptions {
+                variants: variants.map(Into::into),
+                ..options(&root, &["mjsunit", "message"]).select
+            },
             ..options(&root, &["mjsunit", "message"])
         });
         running(&found.unwrap()).join(", ")

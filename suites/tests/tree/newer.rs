@@ -132,9 +132,12 @@ fn what_may_be_slow_runs_among_slow_tests() {
             .map(|entry| tree.case(entry.id).unwrap().name.name)
             .collect()
     };
-    assert_eq!(names(|options| options.slow_tests = Filter::Run), ["a"]);
     assert_eq!(
-        names(|options| options.pass_fail_tests = Filter::Run),
+        names(|options| options.select.slow_tests = Some(Filter::Run)),
+        ["a"]
+    );
+    assert_eq!(
+        names(|options| options.select.pass_fail_tests = Some(Filter::Run)),
         ["b"]
     );
 }

@@ -3,7 +3,7 @@
 use std::fs;
 
 use flotilla_messages::Cases;
-use flotilla_suites::{OpenError, Options, Shell, Tree};
+use flotilla_suites::{OpenError, Options, SelectOptions, Shell, Tree};
 
 use crate::trees::*;
 
@@ -112,7 +112,10 @@ fn a_broken_tree_is_refused_with_the_place() {
     assert!(error.to_string().starts_with(expected), "{error}");
     assert_eq!(error.exit_code(), 5);
 
-    let root = tree(&[("test/mjsunit/a.js", "")]);
+    let root = tree(&[
+        ("test/mjsunit/a.js", ""),
+        ("test/webkit/webkit.status", NO_RULES),
+    ]);
     let error = refused(&root, &["mjsunit"]);
     assert!(error.to_string().contains("mjsunit.status"), "{error}");
     assert_eq!(error.exit_code(), 5);
@@ -149,7 +152,7 @@ fn options_that_make_no_sense_are_refused() {
     );
     assert_eq!(error.exit_code(), 2);
     assert_eq!(
-        with(&|o| o.variants = Some("nothing".into())).exit_code(),
+        with(&|o| o.select.variants = Some("nothing".into())).exit_code(),
         5
     );
     assert_eq!(with(&|o| o.outdir = "elsewhere".into()).exit_code(), 5);
@@ -224,7 +227,10 @@ fn rules_that_match_no_test_are_named() {
         ("test/mjsunit/d/z.js", ""),
     ]);
     let found = Tree::open(Options {
-        variants: Some("stress,jitless".into()),
+        select: SelectOptions {
+            variants: Some("stress,jitless".into()),
+            ..options(&root, &["mjsunit/a"]).select
+        },
         ..options(&root, &["mjsunit/a"])
     })
     .unwrap();

@@ -111,8 +111,8 @@ fn from_10_5_outcomes_leave_tests_out_behind_the_variants_only() {
     let runs = |version| {
         let root = tree_of(version, &[], &files);
         let tree = with(&root, &["mjsunit"], |options| {
-            options.variants = Some("default,stress".into());
-            options.slow_tests = Filter::Run;
+            options.select.variants = Some("default,stress".into());
+            options.select.slow_tests = Some(Filter::Run);
         });
         running(&tree)
     };
@@ -130,7 +130,7 @@ fn from_10_1_to_10_6_message_tests_contradict_the_variant_that_stresses_them() {
     let found = |version| {
         let root = tree_of(version, &[], &files);
         let tree = with(&root, &["message"], |options| {
-            options.variants = Some("stress".into());
+            options.select.variants = Some("stress".into());
         });
         let (case, argv) = only_case(&tree);
         (has(&argv, "--no-stress-opt"), case.expectation.outcomes)
@@ -307,7 +307,7 @@ fn flags_contradict_each_other_more_and_more() {
         ];
         let root = tree_of(version, &[], &files);
         let tree = with(&root, &["mjsunit"], |options| {
-            options.variants = Some(variant.into());
+            options.select.variants = Some(variant.into());
             options.extra_flags = extra.iter().map(|flag| (*flag).into()).collect();
         });
         only_case(&tree).0.expectation.outcomes == [Outcome::Fail]
@@ -481,7 +481,7 @@ fn unittests_have_variants_and_an_environment_of_their_own() {
         let root = tree_of(version, &[], &files);
         program(&root, &format!("out/build/{name}"), "printf 'A.\\n  B\\n'");
         let tree = with(&root, &["unittests"], |options| {
-            options.variants = Some("default,v,w".into());
+            options.select.variants = Some("default,v,w".into());
         });
         let case = tree.case(tree.entries().next().unwrap().id).unwrap();
         (

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use flotilla_messages::{Cases, Outcome};
-use flotilla_suites::{Filter, Listed, OpenError, Options, Tree, find_root};
+use flotilla_suites::{Filter, Listed, OpenError, Options, SelectOptions, Tree, find_root};
 
 use crate::trees::*;
 
@@ -120,7 +120,10 @@ fn variants_are_made_in_order_and_no_variants_means_default() {
     ]);
     let with = |variants: &str| {
         Tree::open(Options {
-            variants: Some(variants.into()),
+            select: SelectOptions {
+                variants: Some(variants.into()),
+                ..options(&root, &[]).select
+            },
             ..options(&root, &[])
         })
         .unwrap()
@@ -186,7 +189,10 @@ fn entries_and_listing_name_the_same_tests() {
         ("test/mjsunit/c.js", ""),
     ]);
     let found = Tree::open(Options {
-        variants: Some("stress,default".into()),
+        select: SelectOptions {
+            variants: Some("stress,default".into()),
+            ..options(&root, &[]).select
+        },
         ..options(&root, &[])
     })
     .unwrap();
@@ -237,19 +243,19 @@ fn filters_leave_tests_out_and_say_so() {
         Tree::open(options).unwrap()
     };
     assert_eq!(
-        running(&with(&|o| o.slow_tests = Filter::Skip)),
+        running(&with(&|o| o.select.slow_tests = Some(Filter::Skip))),
         ["mjsunit/b default", "mjsunit/d default"]
     );
     assert_eq!(
-        running(&with(&|o| o.slow_tests = Filter::Run)),
+        running(&with(&|o| o.select.slow_tests = Some(Filter::Run))),
         ["mjsunit/a default"]
     );
     assert_eq!(
-        running(&with(&|o| o.pass_fail_tests = Filter::Run)),
+        running(&with(&|o| o.select.pass_fail_tests = Some(Filter::Run))),
         ["mjsunit/b default"]
     );
-    assert_eq!(running(&with(&|o| o.run_skipped = true)).len(), 4);
-    let rules: Vec<String> = with(&|o| o.slow_tests = Filter::Skip)
+    assert_eq!(running(&with(&|o| o.select.run_skipped = true)).len(), 4);
+    let rules: Vec<String> = with(&|o| o.select.slow_tests = Some(Filter::Skip))
         .listing()
         .filter_map(|l| l.skipped)
         .map(|s| s.rule)
@@ -286,7 +292,10 @@ fn cases_can_be_made_by_several_threads() {
     );
     let root = tree(&files);
     let found = Tree::open(Options {
-        variants: Some("stress,default".into()),
+        select: SelectOptions {
+            variants: Some("stress,default".into()),
+            ..options(&root, &["mjsunit"]).select
+        },
         ..options(&root, &["mjsunit"])
     })
     .unwrap();

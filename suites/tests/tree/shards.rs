@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use flotilla_suites::{Options, Shard, Tree};
+use flotilla_suites::{Options, SelectOptions, Shard, Tree};
 
 use super::trees::{NO_RULES, options, running, tree};
 
@@ -10,7 +10,10 @@ fn of_shard(root: &tempfile::TempDir, variants: &str, run: u32, count: u32) -> V
     let shard = Some(Shard::new(run, count).unwrap());
     let chosen = Options {
         shard,
-        variants: Some(variants.into()),
+        select: SelectOptions {
+            variants: Some(variants.into()),
+            ..options(root, &["mjsunit", "webkit"]).select
+        },
         ..options(root, &["mjsunit", "webkit"])
     };
     running(&Tree::open(chosen).unwrap())
@@ -38,7 +41,10 @@ fn files(status: &'static str) -> Vec<(&'static str, &'static str)> {
 
 fn is_a_partition(root: &tempfile::TempDir, variants: &str) {
     let chosen = Options {
-        variants: Some(variants.into()),
+        select: SelectOptions {
+            variants: Some(variants.into()),
+            ..options(root, &["mjsunit", "webkit"]).select
+        },
         ..options(root, &["mjsunit", "webkit"])
     };
     let all: BTreeSet<String> = running(&Tree::open(chosen).unwrap()).into_iter().collect();

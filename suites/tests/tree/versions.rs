@@ -1,7 +1,7 @@
 //! Trees of versions between those that have rules of their own.
 
 use flotilla_messages::Cases;
-use flotilla_suites::Tree;
+use flotilla_suites::{SelectOptions, Tree};
 
 use crate::trees::*;
 
@@ -13,8 +13,11 @@ fn header(major: u32, minor: u32) -> String {
 fn flags(files: &[(&str, &str)], variants: &str) -> Vec<String> {
     let root = tree(files);
     let options = flotilla_suites::Options {
-        variants: Some(variants.into()),
         extra_flags: vec!["--x".into()],
+        select: SelectOptions {
+            variants: Some(variants.into()),
+            ..options(&root, &["mjsunit"]).select
+        },
         ..options(&root, &["mjsunit"])
     };
     let found = Tree::open(options).unwrap();
@@ -123,7 +126,10 @@ fn variants_of_2015_stand_beside_the_suites() {
     assert_eq!(flags(&files, "turbofan"), ["--x"]);
     let root = tree(&files);
     let found = Tree::open(flotilla_suites::Options {
-        variants: Some("turbofan".into()),
+        select: SelectOptions {
+            variants: Some("turbofan".into()),
+            ..options(&root, &["mjsunit"]).select
+        },
         ..options(&root, &["mjsunit"])
     });
     let found = found.unwrap();
@@ -145,7 +151,10 @@ fn test262_of_classic_trees_has_its_own_order() {
         ),
     ]);
     let found = Tree::open(flotilla_suites::Options {
-        variants: Some("default".into()),
+        select: SelectOptions {
+            variants: Some("default".into()),
+            ..options(&root, &["test262"]).select
+        },
         ..options(&root, &["test262"])
     });
     let found = found.unwrap();

@@ -137,7 +137,11 @@ impl Plan {
         let mut for_run = ForRun::default();
         if intent == Intent::Run {
             for_run.temp_dir = preparation::temp_dir(&request.invocation, &setup.root)?;
-            setup.options.node.temp_dir.clone_from(&for_run.temp_dir);
+            setup
+                .options
+                .node_context
+                .temp_dir
+                .clone_from(&for_run.temp_dir);
         }
         let selectors = recall::selectors(&request.selection, &recalled);
         setup.options = with_selection(setup.options, &request.selection, &selectors, &recalled);
@@ -333,7 +337,7 @@ fn with_selection(
         .as_ref()
         .map(LastRun::names)
         .unwrap_or_default();
-    options.node.known_flaky.clone_from(&recalled.flaky);
+    options.node_context.known_flaky.clone_from(&recalled.flaky);
     options
 }
 

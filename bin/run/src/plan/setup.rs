@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use flotilla_os::ReadRoot;
 use flotilla_suites::{
-    Description, FlakyTests, Layout, Listings, NodeOptions, Options, Products, Repeats, Shell,
-    Tree, Warming,
+    Description, Layout, Listings, NodeContext, NodeOptions, Options, Products, Repeats,
+    SelectOptions, Shell, SuiteOptions, Test262Options, Tree, V8Options, Warming,
 };
 
 use super::commands::command_runner;
@@ -70,7 +70,7 @@ impl TreeSetup {
         let options = &mut setup.options;
         options.command_prefix = preparation::command_prefix(invocation, &subject.root)?;
         if let Some(dir) = &invocation.sancov_dir {
-            options.coverage_dir = Some(preparation::coverage_dir(dir)?);
+            options.v8.sancov_dir = Some(preparation::coverage_dir(dir)?);
         }
         options.lists = intent == Intent::List;
         let env = environment::for_tests(request, environment::LISTING_RULES);
@@ -139,60 +139,67 @@ fn options(request: &Request, root: &ReadRoot) -> Options {
     let builds = &subject.builds;
     Options {
         root: root.clone(),
-        test_root: subject.test_root.clone(),
-        test262: subject.test262.clone(),
-        wpt: subject.wpt.clone(),
-        gtest: subject.gtest.clone(),
+        suites: SuiteOptions {
+            test_root: subject.test_root.clone(),
+            test262: subject.test262.clone(),
+            wpt: subject.wpt.clone(),
+            gtest: subject.gtest.clone(),
+            shell_dir: subject.shell_dir.clone(),
+            host: subject.host.clone(),
+            expectations: subject.expectations.clone(),
+            skip_list: subject.skip_list.clone(),
+        },
         outdir: builds.outdir.clone().unwrap_or_else(|| "out".into()),
         arch: builds.arch.clone(),
         mode: builds.mode.clone(),
-        build_with: builds
-            .made_with
-            .iter()
-            .map(|option| option.replace('-', "_"))
-            .collect(),
-        novfp3: builds.novfp3,
+        v8: V8Options {
+            novfp3: builds.novfp3,
+            dont_skip_slow_simulator_tests: selection.slow_simulator_tests,
+            framework: invocation.framework,
+            no_harness: invocation.no_harness,
+            isolates: invocation.isolates,
+            gc_stress: invocation.gc_stress,
+            random_gc_stress: invocation.random_gc_stress,
+            ..V8Options::made_with(&builds.made_with)
+        },
         shell: match subject.shell.as_deref() {
             None => Shell::FromTree,
             Some(BUILTIN) => Shell::Builtin,
             Some(path) => Shell::Path(path.into()),
         },
-        shell_dir: subject.shell_dir.clone(),
-        host: subject.host.clone(),
-        expectations: subject.expectations.clone(),
-        skip_lists: subject.skip_list.clone(),
 
         may_be_part: selection.may_be_part,
-        variants: selection.variants.clone(),
-        slow_tests: selection.slow_tests,
-        pass_fail_tests: selection.pass_fail_tests,
-        run_skipped: selection.run_skipped,
+        select: SelectOptions {
+            variants: selection.variants.clone(),
+            slow_tests: Some(selection.slow_tests),
+            pass_fail_tests: Some(selection.pass_fail_tests),
+            run_skipped: selection.run_skipped,
+            missing: None,
+        },
         expects_passes: request.policy.expects_passes,
-        slow_simulator_tests: selection.slow_simulator_tests,
-        features: selection.features.clone(),
-        one_mode: selection.one_mode,
+        test262: Test262Options {
+            features: selection.features.clone(),
+            one_mode: selection.one_mode,
+            ..Test262Options::default()
+        },
 
         extra_flags: invocation.extra_flags.clone(),
         random_seed: invocation.random_seed.unwrap_or_else(random_seed).into(),
         timeout: invocation.timeout,
-        framework: invocation.framework,
-        no_harness: invocation.no_harness,
-        isolates: invocation.isolates,
-        gc_stress: invocation.gc_stress,
-        random_gc_stress: invocation.random_gc_stress,
         warm: invocation
             .warm
             .map(|warm| warming(warm, &request.outputs.files)),
         node: node_options(request),
+        node_context: NodeContext {
+            by_module: !request.outputs.files.conformance.is_empty(),
+            temp_dir: invocation.temp_dir.clone(),
+            known_flaky: Vec::new(),
+        },
 
         no_sorting: request.policy.order == Order::Listed,
         cache: request.cache_directory().map(PathBuf::from),
         here: environment.here.clone(),
-        lang: environment
-            .variable("LANG")
-            .and_then(|lang| lang.to_str())
-            .map(String::from),
-        sanitizer_options: sanitizer_options(request),
+        variables: variables(request).into(),
         ..Options::default()
     }
 }
@@ -216,40 +223,27 @@ fn node_options(request: &Request) -> NodeOptions {
         invocation,
         ..
     } = request;
-    let of_any_tree = NodeOptions {
-        skip_tests: selection.skipped_texts(),
-        by_module: !request.outputs.files.conformance.is_empty(),
-        ..NodeOptions::default()
-    };
     if subject.layout() != Layout::Node {
-        return of_any_tree;
+        return NodeOptions::default();
     }
     NodeOptions {
-        args: invocation.node_args.clone(),
+        node_args: invocation.node_args.clone(),
         special_command: invocation.special_command.clone(),
         expect_fail: invocation.expect_fail,
         worker: invocation.worker,
         check_deopts: invocation.check_deopts,
         abort_on_timeout: invocation.abort_on_timeout,
-        temp_dir: invocation.temp_dir.clone(),
+        isolate_network: invocation.isolate_network,
         build_type: subject.builds.build_type.clone(),
-        flaky_tests: match selection.flaky_tests {
-            Some(mode) => mode,
-            // Without a mode, the mark would change nothing.
-            None if selection.flaky_from_history => FlakyTests::KeepRetrying,
-            None => FlakyTests::Run,
-        },
-        has_asan_variable: request
-            .environment
-            .variable("ASAN")
-            .is_some_and(|value| !value.is_empty()),
-        ..of_any_tree
+        skip_tests: selection.skip_tests.clone(),
+        flaky_tests: selection.flaky_tests,
+        flaky_from_history: selection.flaky_from_history,
     }
 }
 
-fn sanitizer_options(request: &Request) -> BTreeMap<String, String> {
+fn variables(request: &Request) -> BTreeMap<String, String> {
     let mut options = BTreeMap::new();
-    for name in SANITIZER_OPTIONS {
+    for name in SANITIZER_OPTIONS.into_iter().chain(["LANG", "ASAN"]) {
         if let Some(value) = request.environment.text(name) {
             options.insert(name.to_owned(), value.to_owned());
         }

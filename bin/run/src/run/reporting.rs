@@ -146,7 +146,7 @@ impl<'a> Reporting<'a> {
             reporters.add_conformance(scorer);
         }
         if outputs.console.is_some() {
-            let coverage_dir = plan.options.coverage_dir.clone();
+            let coverage_dir = plan.options.v8.sancov_dir.clone();
             reporters.add(
                 Stage::Live,
                 LeftOut {

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::ExitCode;
 use flotilla_os::ReadRoot;
-use flotilla_suites::{Options, Shell, Tree, host_arch};
+use flotilla_suites::{Options, Shell, SuiteOptions, Tree, host_arch};
 
 use crate::request::Builds;
 
@@ -76,7 +76,13 @@ impl Choice {
                 .outdir
                 .clone()
                 .unwrap_or_else(|| options.outdir.clone()),
-            shell_dir: self.shell_dir.clone().or_else(|| options.shell_dir.clone()),
+            suites: SuiteOptions {
+                shell_dir: self
+                    .shell_dir
+                    .clone()
+                    .or_else(|| options.suites.shell_dir.clone()),
+                ..options.clone().suites
+            },
             ..options.clone()
         }
     }
@@ -161,7 +167,7 @@ fn archs_with_modes(builds: &Builds) -> Result<Vec<ArchAndMode>, BuildsError> {
 /// # Errors
 /// [`BuildsError::Missing`], with the build's label.
 pub fn check(choice: &Choice, tree: &Tree, options: &Options) -> Result<(), BuildsError> {
-    let anywhere = options.shell != Shell::FromTree || options.shell_dir.is_some();
+    let anywhere = options.shell != Shell::FromTree || options.suites.shell_dir.is_some();
     if anywhere || tree.description().build_dir.is_some() {
         return Ok(());
     }

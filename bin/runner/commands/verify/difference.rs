@@ -7,11 +7,10 @@ use std::path::Path;
 
 use flotilla_messages::{Judge, Streams, TestCase};
 use flotilla_report::format::command_line;
-use flotilla_suites::{Options, OwnTest, Shell, adapted_sanitizer_options};
-use serde_json::{Value, json};
-
 use flotilla_run::request::{Request, SANITIZER_OPTIONS};
 use flotilla_run::tree::environment;
+use flotilla_suites::{Options, OwnTest, Shell, adapted_sanitizer_options};
+use serde_json::{Value, json};
 
 /// The value of a variable that is only known when a test starts. The scripts that ask the runners use the same word.
 const SUPPLIED: &str = "supplied";
@@ -344,7 +343,7 @@ fn intention_in_command(
         .zip(theirs)
         .filter(|(ours, theirs)| ours != theirs);
     let (_, program) = different.next()?;
-    let is_chosen = options.shell_dir.is_some()
+    let is_chosen = options.suites.shell_dir.is_some()
         || matches!(options.shell, Shell::Path(_)) && program.ends_with("/d8");
     let is_only_one = ours.len() == theirs.len() && different.next().is_none();
     (is_chosen && is_only_one && !program.starts_with('-'))

@@ -9,6 +9,7 @@ use flotilla_messages::{Arg, history_key};
 use proptest::prelude::*;
 
 use super::*;
+use crate::SuiteOptions;
 use crate::kit::options::Options;
 use crate::plan::repeats::seed_of;
 
@@ -100,7 +101,10 @@ fn what_matches_in_one_product_is_no_mistake() {
         let options = Options {
             root: root.path().into(),
             tests,
-            test_root: Some(test_root.into()),
+            suites: SuiteOptions {
+                test_root: Some(test_root.into()),
+                ..SuiteOptions::default()
+            },
             ..Options::default()
         };
         let mode = if test_root == "test" {

@@ -28,7 +28,7 @@ pub use locate::config_of;
 /// runner.
 const UNCONFIGURED: [&str; 4] = ["cfi_vptr", "gcov_coverage", "predictable", "ubsan_vptr"];
 
-/// The names in `build_with` options, and the properties that they stand for.
+/// The names of the build flags, and the properties that they stand for.
 const MADE_WITH: [(&str, Property); 8] = [
     ("asan", Property::Asan),
     ("cfi_vptr", Property::Cfi),
@@ -78,7 +78,7 @@ impl V8Build {
             return Self::configured(found, options, dialect, &keys, lenient);
         }
         // `--shell-dir` already says where the programs are.
-        let placed = options.shell_dir.as_deref();
+        let placed = options.suites.shell_dir.as_deref();
         if dialect.layout == Layout::PerMode
             && let Some(named) = placed.and_then(|dir| with_name_of_dir(dir, options))
         {
@@ -101,7 +101,7 @@ impl V8Build {
                 None => Ok(build),
             };
         }
-        if options.outdir != Options::default().outdir && options.shell_dir.is_none() {
+        if options.outdir != Options::default().outdir && options.suites.shell_dir.is_none() {
             return Err(OpenError::NoBuild {
                 dir: outdir,
                 found: locate::builds(&options.root),
@@ -128,7 +128,7 @@ impl V8Build {
         let mut variables = stated.variables;
         if dialect.layout == Layout::PerMode {
             for variable in UNCONFIGURED {
-                let is_stated = options.build_with.iter().any(|with| with == variable);
+                let is_stated = options.v8.build.names().contains(&variable);
                 variables.insert(variable.into(), is_stated.into());
             }
         }
@@ -262,13 +262,13 @@ impl V8Build {
             arch,
         };
         build.set(Property::Debug, mode.has_debug_flags());
-        for with in &options.build_with {
-            match MADE_WITH.iter().find(|(name, _)| name == with) {
+        for with in options.v8.build.names() {
+            match MADE_WITH.iter().find(|(name, _)| *name == with) {
                 Some((_, property)) => build.set(*property, true),
                 None => {
                     build
                         .variables
-                        .entry(with.clone())
+                        .entry(with.to_owned())
                         .and_modify(|value| *value = true.into());
                 }
             }
@@ -356,7 +356,7 @@ impl V8Build {
         };
     }
 
-    /// Whether the build has the property that a `build_with` option stands for.
+    /// Whether the build has the property that a build flag stands for.
     pub fn was_made_with(&self, option: &str) -> bool {
         match MADE_WITH.iter().find(|(name, _)| *name == option) {
             Some((_, property)) => self.has(*property),

@@ -12,6 +12,7 @@ use crate::kit::options::{Options, Shell};
 use crate::v8::dialect::{
     ConfigKey, ConfigKeys, Dialect, NEWEST, Property, SANITIZED, V5_4, V7_0, V8_4, V9_2,
 };
+use crate::{SuiteOptions, V8Options};
 
 const CONFIG_FILE: &str = "v8_build_config.json";
 
@@ -152,7 +153,10 @@ fn a_simulator_is_recognized_by_its_key_unless_an_option_overrides_it() {
     let build = read(&NEWEST, &newest(&[("simulator_run", true.into())])).unwrap();
     assert!(variables(&build, &NEWEST, &[]).is("simulator_run"));
     let options = Options {
-        slow_simulator_tests: true,
+        v8: V8Options {
+            dont_skip_slow_simulator_tests: true,
+            ..V8Options::default()
+        },
         ..Options::default()
     };
     assert!(
@@ -327,7 +331,10 @@ fn an_engine_that_is_named_needs_no_build_of_its_kind() {
         arch: Some(foreign.into()),
         mode: Some("debug".into()),
         shell,
-        shell_dir: dir.map(Into::into),
+        suites: SuiteOptions {
+            shell_dir: dir.map(Into::into),
+            ..SuiteOptions::default()
+        },
         ..Options::default()
     };
     let read = |options: &Options| V8Build::read(options, &V5_4, false);
@@ -348,7 +355,10 @@ fn an_engine_that_is_named_needs_no_build_of_its_kind() {
         };
         assert!(simulator(&options));
         assert!(!simulator(&Options {
-            slow_simulator_tests: true,
+            v8: V8Options {
+                dont_skip_slow_simulator_tests: true,
+                ..options.v8
+            },
             ..options
         }));
     }

@@ -57,8 +57,8 @@ impl V8Build {
                 !self.is("shared_ro_heap") || cages || !barriers,
             );
         }
-        variables.set("novfp3", options.novfp3);
-        variables.set("gc_fuzzer", options.random_gc_stress);
+        variables.set("novfp3", options.v8.novfp3);
+        variables.set("gc_fuzzer", options.v8.random_gc_stress);
         variables.set("arch", self.arch.as_str());
         variables.set(
             "byteorder",
@@ -68,9 +68,12 @@ impl V8Build {
                 "little"
             },
         );
-        variables.set("gc_stress", options.gc_stress || options.random_gc_stress);
-        variables.set("isolates", options.isolates);
-        variables.set("no_harness", options.no_harness);
+        variables.set(
+            "gc_stress",
+            options.v8.gc_stress || options.v8.random_gc_stress,
+        );
+        variables.set("isolates", options.v8.isolates);
+        variables.set("no_harness", options.v8.no_harness);
         let dchecks = self.has(Property::Dchecks) && dialect.build.dchecks != Dchecks::Ignored;
         let debug = self.mode.counts_as_debug() || dchecks;
         variables.set("mode", if debug { "debug" } else { "release" });
@@ -82,7 +85,7 @@ impl V8Build {
         variables.set("system", system);
         variables.set(
             "simulator_run",
-            self.simulator && !options.slow_simulator_tests,
+            self.simulator && !options.v8.dont_skip_slow_simulator_tests,
         );
         // V8 7.0: as simulator_run, but for these architectures only.
         let simulator = ["mipsel", "arm", "arm64"].contains(&self.arch.as_str()) && self.simulator;

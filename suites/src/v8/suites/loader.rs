@@ -6,10 +6,9 @@ use std::sync::Arc;
 
 use flotilla_messages::Program;
 
-use super::V8Suite;
 use super::listed::{ListedTest, ListingInputs, list};
-use super::walk_rules;
 use super::wasm::FlagTables;
+use super::{V8Suite, walk_rules};
 use crate::expectations::StatusFile;
 use crate::files::read_text;
 use crate::files::select::Pattern;
@@ -18,7 +17,8 @@ use crate::kind::{
     VariantChoice,
 };
 use crate::kit::error::OpenError;
-use crate::kit::options::{Framework, Shell};
+use crate::kit::option_groups::Framework;
+use crate::kit::options::Shell;
 use crate::kit::owned;
 use crate::kit::place::Place;
 use crate::v8::dialect::{FileCheckExit, Judging, Listing, Property, SuiteRules, SuiteVariants};
@@ -210,11 +210,11 @@ impl SuiteOpener<'_> {
             listed,
             variants: variants(rules, config.additional_variants.unwrap_or_default(), *also),
             before: args(rules.before),
-            number_fuzzer_file: match run.options.framework {
+            number_fuzzer_file: match run.options.v8.framework {
                 Framework::NumFuzzer => rules
                     .number_fuzzer_file
                     .map(|file| dir.arg_normalized(root, file)),
-                Framework::Standard => None,
+                Framework::StandardRunner => None,
             },
             after: args(rules.after),
             program,

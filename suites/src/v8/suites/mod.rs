@@ -27,6 +27,7 @@ use crate::kind::{
 };
 use crate::kit::cause::Cause;
 use crate::kit::error::ReadError;
+use crate::kit::option_groups::V8Options;
 use crate::kit::owned;
 use crate::kit::place::Place;
 
@@ -231,7 +232,12 @@ impl SuiteKind for Arc<V8Suite> {
         let others = self.programs.iter().map(|(_, program)| program);
         let places = self.test_dirs.iter().chain([&self.dir]);
         let checks_only_d8 = self.tree.dialect().predictable == Predictable::PositiveOnD8;
+        let mut options = owned(&V8Options::FOR_OWN_SUITES);
+        if self.has_frontmatter() {
+            options.push("one-mode".into());
+        }
         SuiteInfo {
+            options,
             variants: self.variants.clone(),
             programs: common.into_iter().chain(others).cloned().collect(),
             directories: places.map(|place| place.path().to_owned()).collect(),

@@ -88,7 +88,7 @@ fn plain(
     if rules.files_first {
         files.append(&mut named);
     }
-    let without_harness = rules.harness_optional && run.options.no_harness;
+    let without_harness = rules.harness_optional && run.options.v8.no_harness;
     if !(without_harness || rules.harness_optional && found.no_harness) {
         files.extend_from_slice(&suite.before);
     }
@@ -125,7 +125,7 @@ fn plain(
     }
     files.push(test);
     files.extend_from_slice(&suite.after);
-    if rules.isolates && run.options.isolates {
+    if rules.isolates && run.options.v8.isolates {
         let again = files.clone();
         files.push(Arg::Text("--isolate".into()));
         files.extend(again);

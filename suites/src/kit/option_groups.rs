@@ -1,0 +1,397 @@
+//! The options that users pass to choose suites and tests, and those that only one kind of suite has.
+
+use std::num::NonZeroU32;
+use std::path::PathBuf;
+
+use clap::ValueEnum;
+use flotilla_options::paths::{OnePath, PathList};
+use flotilla_options::{Values, heading, option_group};
+use serde::{Deserialize, Serialize};
+
+option_group! {
+    /// The suites of a tree, and what is expected of them. Paths are absolute, or relative to the root.
+    #[command(next_help_heading = heading::TREE)]
+    pub struct SuiteOptions {
+        /// Directory that contains the suites [default: test or tests in the root].
+        #[arg(long, value_name = "DIR")]
+        #[serde(with = "OnePath")]
+        pub test_root: Option<PathBuf> [path],
+
+        /// Checkout of test262 to run as the suite test262. A project's runner.toml may only name a checkout inside the
+        /// project. One in your own runner.toml is used for projects that have no other suites.
+        #[arg(long, value_name = "DIR")]
+        #[serde(with = "OnePath")]
+        pub test262: Option<PathBuf> [below_root path],
+
+        /// Checkout of the Web Platform Tests, or a part of one, to run as the suite wpt. A project's runner.toml may only
+        /// name a checkout inside the project.
+        #[arg(long, value_name = "DIR")]
+        #[serde(with = "OnePath")]
+        pub wpt: Option<PathBuf> [below_root path],
+
+        /// GoogleTest binary whose tests are a suite, named after the file. Can be repeated.
+        #[arg(long, value_name = "PATH")]
+        #[serde(with = "PathList")]
+        pub gtest: Vec<PathBuf> [append path],
+
+        /// For test262 and Node.js: how to run tests on the engine. This is the name of a known kind of engine (see
+        /// runner host list), or a host file that describes one. It does not name a machine [default: by the engine's
+        /// name, else by trying it out].
+        #[arg(long, value_name = "KIND|FILE")]
+        pub host: Option<String> [name_or_path],
+
+        /// Directory with the engine's binaries [default: the build directory].
+        #[arg(long, value_name = "DIR")]
+        #[serde(with = "OnePath")]
+        pub shell_dir: Option<PathBuf> [path],
+
+        /// Override the tree's expectations with those in this file: a status file, TOML or a plain list. Can be
+        /// repeated.
+        #[arg(long, value_name = "FILE", help_heading = heading::SELECTION)]
+        #[serde(with = "PathList")]
+        pub expectations: Vec<PathBuf> [append path],
+
+        /// Skip the paths and features in this file: a plain list, or the list of QuickJS, JavaScriptCore, Boa or Hermes. Can
+        /// be repeated.
+        #[arg(long, value_name = "FILE", help_heading = heading::SELECTION)]
+        #[serde(with = "PathList")]
+        pub skip_list: Vec<PathBuf> [append path],
+    }
+}
+
+option_group! {
+    /// The options that decide in which variants a named test runs, if at all.
+    #[command(next_help_heading = heading::SELECTION)]
+    pub struct SelectOptions {
+        /// Variants to run, separated by commas. A variant is a set of flags for the engine, such as stress; dev and
+        /// exhaustive stand for several variants [default: dev].
+        #[arg(long, value_name = "LIST")]
+        pub variants: Option<String> [clears "no-variants" "exhaustive-variants", selects],
+
+        /// What to do with tests marked SLOW [default: dontcare].
+        #[arg(long, value_name = "run|skip|dontcare")]
+        pub slow_tests: Option<Filter> [selects],
+
+        /// What to do with tests that are expected to either pass or fail [default: dontcare].
+        #[arg(long, value_name = "run|skip|dontcare")]
+        pub pass_fail_tests: Option<Filter> [selects],
+
+        /// Also run the tests that are skipped by status files, skip lists or expectations.
+        #[arg(long)]
+        pub run_skipped: bool [selects],
+
+        /// What to do if a group such as 'default' has suites whose programs are not built. These suites are skipped in
+        /// any case [default: fail].
+        #[arg(long, value_name = "fail|skip")]
+        pub missing: Option<OnMissing>,
+    }
+}
+
+option_group! {
+    /// The options of a checkout of V8.
+    #[command(next_help_heading = heading::V8)]
+    pub struct V8Options {
+        /// Run tests without their suite's harness files where possible.
+        #[arg(long, alias = "noharness")]
+        pub no_harness: bool [history],
+
+        /// Run each test in two isolates.
+        #[arg(long)]
+        pub isolates: bool [history],
+
+        /// Pass flags that stress the garbage collector.
+        #[arg(long)]
+        pub gc_stress: bool [history],
+
+        /// Pass flags that stress the garbage collector at random.
+        #[arg(long)]
+        pub random_gc_stress: bool [history],
+
+        /// V8 runner to emulate; num_fuzzer is run-num-fuzzer.py without its random flags.
+        #[arg(long, value_name = "NAME", default_value = "standard_runner")]
+        pub framework: Framework [typed_only history],
+
+        /// Make a build of V8 with sanitizer coverage write its data to this directory, which must exist.
+        #[arg(long, value_name = "DIR")]
+        #[serde(with = "OnePath")]
+        pub sancov_dir: Option<PathBuf> [typed_only path],
+
+        /// The build is for ARM without VFP3.
+        #[arg(long)]
+        pub novfp3: bool [typed_only],
+
+        /// Also run the tests that status files skip on simulators of other processors, because they are slow there.
+        #[arg(long)]
+        pub dont_skip_slow_simulator_tests: bool [typed_only],
+
+        /// How the build was made.
+        #[command(flatten)] #[serde(flatten)]
+        pub build: BuildFlags [group],
+    }
+}
+
+impl V8Options {
+    /// The keys of the options that only V8's own suites use. The others are part of the build, which all suites share.
+    pub const FOR_OWN_SUITES: [&str; 2] = ["no-harness", "isolates"];
+
+    /// Returns the options of a build that was made with these [flags](BuildFlags::names). Other names are ignored.
+    pub fn made_with(names: &[&str]) -> Self {
+        let flags = names.iter().map(|name| (name.replace('_', "-"), true));
+        serde_json::from_value(flags.collect()).unwrap_or_default()
+    }
+}
+
+option_group! {
+    /// How a build of V8 was made, if it has no configuration that says so.
+    #[command(next_help_heading = heading::V8_BUILD)]
+    pub struct BuildFlags {
+        /// The build has AddressSanitizer.
+        #[arg(long)]
+        pub asan: bool [typed_only],
+
+        /// The build has MemorySanitizer.
+        #[arg(long)]
+        pub msan: bool [typed_only],
+
+        /// The build has ThreadSanitizer.
+        #[arg(long)]
+        pub tsan: bool [typed_only],
+
+        /// The build has UndefinedBehaviorSanitizer's vptr checks.
+        #[arg(long)]
+        pub ubsan_vptr: bool [typed_only],
+
+        /// The build has control-flow integrity checks.
+        #[arg(long)]
+        pub cfi_vptr: bool [typed_only],
+
+        /// The build has no internationalization support.
+        #[arg(long, alias = "noi18n")]
+        pub no_i18n: bool [typed_only],
+
+        /// The build has no startup snapshot.
+        #[arg(long, alias = "nosnap")]
+        pub no_snap: bool [typed_only],
+
+        /// The build has DCHECKs in release mode.
+        #[arg(long)]
+        pub dcheck_always_on: bool [typed_only],
+
+        /// The build verifies that runs are predictable.
+        #[arg(long)]
+        pub predictable: bool [typed_only],
+
+        /// The build measures coverage with gcov. This only selects rules in status files; it does not turn coverage
+        /// on.
+        #[arg(long)]
+        pub gcov_coverage: bool [typed_only],
+    }
+}
+
+impl BuildFlags {
+    /// Returns those that are set, by their names in status files: `asan`, `no_i18n`.
+    pub fn names(&self) -> Vec<&'static str> {
+        let Values(set) = Values::of(self);
+        set.iter().map(|(option, _)| option.field).collect()
+    }
+}
+
+option_group! {
+    /// The options of a checkout of Node.js.
+    #[command(next_help_heading = heading::NODE)]
+    pub struct NodeOptions {
+        /// Run the tests that must otherwise run one at a time in parallel, each with a private network. A test that
+        /// fails there runs again alone.
+        #[arg(long)]
+        pub isolate_network: bool,
+
+        /// What to do with tests marked FLAKY [default: run].
+        #[arg(long, value_name = "MODE")]
+        pub flaky_tests: Option<FlakyTests> [selects],
+
+        /// Also treat tests as marked FLAKY if 'runner history' shows them as flaky. Without --flaky-tests, the mode is
+        /// keep_retrying.
+        #[arg(long)]
+        pub flaky_from_history: bool,
+
+        /// Skip tests whose file's absolute path contains one of these texts, separated by commas.
+        #[arg(long, value_name = "LIST")]
+        pub skip_tests: Option<String> [typed_only selects],
+
+        /// One argument for node, before each test's file. Can be repeated.
+        #[arg(long, value_name = "ARG", allow_hyphen_values = true)]
+        pub node_args: Vec<String> [append],
+
+        /// Words before and after each test's command, URL-encoded.
+        #[arg(long, value_name = "PREFIX@SUFFIX")]
+        pub special_command: Option<String> [history],
+
+        /// Run each test in a worker thread, through tools/run-worker.js.
+        #[arg(long)]
+        pub worker: bool [history],
+
+        /// Expect every test to fail.
+        #[arg(long)]
+        pub expect_fail: bool [history],
+
+        /// Make V8 optimize all functions, and fail tests in which it gives up on one.
+        #[arg(long)]
+        pub check_deopts: bool [history],
+
+        /// Send SIGABRT to a test that exceeds its time limit, so that it leaves a core file.
+        #[arg(long)]
+        pub abort_on_timeout: bool,
+
+        /// Value of $type in status files [default: fips or simple, as the binary says].
+        #[arg(long, value_name = "TYPE", visible_alias = "type")]
+        pub build_type: Option<String>,
+    }
+}
+
+impl NodeOptions {
+    /// The keys of the options that apply to all suites of the checkout, and not only to Node's own.
+    pub const FOR_ALL_SUITES: [&str; 3] = ["isolate-network", "flaky-tests", "build-type"];
+
+    /// Returns what the mark FLAKY does.
+    pub(crate) fn on_flaky(&self) -> FlakyTests {
+        match self.flaky_tests {
+            Some(mode) => mode,
+            // Without a mode, the mark would change nothing.
+            None if self.flaky_from_history => FlakyTests::KeepRetrying,
+            None => FlakyTests::Run,
+        }
+    }
+
+    /// Returns the texts of `--skip-tests`.
+    pub(crate) fn skipped_texts(&self) -> Vec<&str> {
+        let parts = self.skip_tests.iter().flat_map(|list| list.split(','));
+        parts.filter(|part| !part.is_empty()).collect()
+    }
+}
+
+option_group! {
+    /// The options of test262.
+    #[command(next_help_heading = heading::TEST262)]
+    pub struct Test262Options {
+        /// Run only tests with these features (+NAME) or without them (-NAME), separated by commas. Can be repeated.
+        #[arg(long, value_name = "LIST", allow_hyphen_values = true)]
+        pub features: Vec<String> [typed_only selects],
+
+        /// Run each file once: in strict mode only if it allows no other.
+        #[arg(long)]
+        pub one_mode: bool [typed_only selects],
+
+        /// Save time by running up to N tests in one process of the engine, each with a new global object. A test that
+        /// does not end as expected there runs again in a process of its own [default N: 500].
+        #[arg(long, value_name = "N",
+              value_parser = count, require_equals = true, num_args = 0..=1, default_missing_value = "500")]
+        pub warm: Option<NonZeroU32> [typed_only],
+
+        /// With --warm, the percentage of passes and known failures to run again in a process of their own. If one of
+        /// them ends otherwise there, all further tests get their own process [default: 1].
+        #[arg(long, value_name = "PERCENT", requires = "warm", value_parser = percentage)]
+        pub warm_check: Option<f64> [typed_only],
+    }
+}
+
+fn count(text: &str) -> Result<NonZeroU32, &'static str> {
+    text.parse()
+        .map_err(|_| "expected a number of tests, at least 1")
+}
+
+fn percentage(text: &str) -> Result<f64, &'static str> {
+    let number = text.strip_suffix('%').unwrap_or(text).parse().ok();
+    number
+        .filter(|number| (0.0..=100.0).contains(number))
+        .ok_or("expected a number from 0 to 100")
+}
+
+/// What to do with a class of tests, such as those marked SLOW.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
+#[cfg_attr(feature = "schemas", derive(schemars::JsonSchema))]
+#[serde(rename_all = "lowercase")]
+#[value(rename_all = "lower")]
+pub enum Filter {
+    /// Run only these tests.
+    Run,
+    /// Skip these tests.
+    Skip,
+    /// Treat these tests like all others.
+    #[default]
+    DontCare,
+}
+
+impl Filter {
+    /// Returns whether a test is left out. `is_of_kind` is true for a test of the class.
+    pub(crate) fn leaves_out(self, is_of_kind: bool) -> bool {
+        match self {
+            Self::Run => !is_of_kind,
+            Self::Skip => is_of_kind,
+            Self::DontCare => false,
+        }
+    }
+
+    /// Returns the option's value.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Run => "run",
+            Self::Skip => "skip",
+            Self::DontCare => "dontcare",
+        }
+    }
+}
+
+/// How it counts that programs of a group's suites are not built.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
+#[cfg_attr(feature = "schemas", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum OnMissing {
+    /// Exit with code 1.
+    Fail,
+    /// Only print a warning.
+    Skip,
+}
+
+/// V8's runners, which differ in their flags and expectations (V8 13.3 `base_runner.py`).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
+#[cfg_attr(feature = "schemas", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+#[value(rename_all = "snake_case")]
+pub enum Framework {
+    /// `run-tests.py`
+    #[default]
+    #[value(alias = "default")]
+    StandardRunner,
+    /// `run-num-fuzzer.py`: tests run with the flags of its fuzzers. They may always time out or pass, regardless of
+    /// their expectations.
+    NumFuzzer,
+}
+
+impl Framework {
+    /// Returns V8's name for the runner, as used in reports.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::StandardRunner => "standard_runner",
+            Self::NumFuzzer => "num_fuzzer",
+        }
+    }
+}
+
+/// What to do with tests marked FLAKY.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
+#[cfg_attr(feature = "schemas", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+#[value(rename_all = "snake_case")]
+pub enum FlakyTests {
+    /// Treat them like all others.
+    #[default]
+    Run,
+    /// Skip them, and tests marked SLOW.
+    Skip,
+    /// Accept any outcome.
+    #[value(name = "dontcare")]
+    #[serde(rename = "dontcare")]
+    DontCare,
+    /// Rerun them until they pass, at most 99 times.
+    KeepRetrying,
+}
