@@ -9,6 +9,7 @@ mod reference;
 use std::path::Path;
 
 use clap::{Command, CommandFactory};
+use flotilla_options::{Declares, all};
 use insta::assert_snapshot;
 use serde_json::Value;
 
@@ -89,6 +90,17 @@ fn the_table_of_metrics_has_every_metric_of_a_scrape() {
 fn schema<T: schemars::JsonSchema>(file: &str) -> String {
     let mut schema = serde_json::to_value(schemars::schema_for!(T)).unwrap();
     without_null(&mut schema);
+    if file == "runner.toml" {
+        for option in all(runner::args::settings::Settings::OPTIONS) {
+            if option.rule.typed_only {
+                schema["properties"]
+                    .as_object_mut()
+                    .unwrap()
+                    .remove(&option.key());
+            }
+        }
+        schema["$defs"].as_object_mut().unwrap().remove("Framework");
+    }
     schema["title"] = file.into();
     // A profile has the same keys, except `profile`.
     if let Some(properties) = schema["properties"].as_object() {

@@ -20,13 +20,12 @@ use std::ffi::OsString;
 use clap::ArgMatches;
 use clap::error::ErrorKind;
 use flotilla_messages::ExitCode;
-use flotilla_options::{Declares, all};
 use flotilla_os::explain_thread_panics;
 use flotilla_os::stdio::keep_descriptors;
 use flotilla_run::request::Environment;
+use flotilla_suites::{Layout, find_root};
 use log::LevelFilter;
 
-use self::args::settings::Settings;
 use self::commands::{help, subcommand};
 use crate::{helper_process, manual};
 
@@ -88,7 +87,11 @@ fn run_parsed(
         Err(error) if name == "run" && error.kind() == ErrorKind::DisplayHelp => {
             help::of_run(words, &error)
         }
-        Err(error) => args::help::with_tip(error, &all(Settings::OPTIONS)).exit(),
+        Err(error) => {
+            let root = environment.here.as_deref().and_then(find_root);
+            let layout = root.map_or(Layout::Plain, |root| Layout::at(&root, None));
+            args::help::with_tip(error, layout).exit()
+        }
     }
 }
 

@@ -268,6 +268,8 @@ fn build_name(description: &Description) -> String {
 
 #[cfg(test)]
 mod tests {
+    use flotilla_suites::V8Options;
+
     use super::*;
     use crate::request::Invocation;
 
@@ -310,8 +312,11 @@ mod tests {
         );
         let stressed = Request {
             invocation: Invocation {
-                gc_stress: true,
                 extra_flags: vec!["--jitless".into()],
+                v8: V8Options {
+                    gc_stress: true,
+                    ..V8Options::default()
+                },
                 ..Invocation::default()
             },
             ..Request::default()

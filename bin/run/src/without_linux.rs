@@ -15,7 +15,7 @@ use flotilla_report::ReportFiles;
 use flotilla_scheduler::peers::PeerSource;
 use flotilla_suites::Products;
 
-use crate::request::{Environment, Machines, NetworkUse, Request};
+use crate::request::{Environment, Machines, Request};
 
 /// Why there are no peers. A run that wants any is refused earlier.
 pub type NoPeers = Infallible;
@@ -49,7 +49,7 @@ impl Network {
         }
         let Machines { launch, remote, .. } = machines;
         let options = [
-            (machines.network == NetworkUse::Wanted, "--network"),
+            (machines.network, "--network"),
             (!machines.peer.is_empty(), "--peer"),
             (!launch.ssh.hosts.is_empty(), "--ssh"),
             (launch.slurm.pilots > 0, "--slurm"),
@@ -58,7 +58,7 @@ impl Network {
             (remote.url.is_some(), "--remote"),
         ];
         match options.into_iter().find(|(is_set, _)| *is_set) {
-            Some((_, option)) if machines.network != NetworkUse::Off => Err(ExecutorsError(option)),
+            Some((_, option)) if !machines.no_network => Err(ExecutorsError(option)),
             _ => Ok(Self::default()),
         }
     }

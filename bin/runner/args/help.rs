@@ -1,9 +1,12 @@
 //! What the help and the errors of the command line say, and which options a subcommand shows.
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{Arg, Command};
-use flotilla_options::Declared;
+use clap::{Arg, Command, CommandFactory};
+use flotilla_options::{Declares, all, heading};
+use flotilla_suites::Layout;
 
+use super::Args;
+use super::settings::Settings;
 use crate::options::upper;
 
 /// The end of `runner --help-all`. The manual page keeps only lines that begin with a blank, and empty ones.
@@ -81,15 +84,20 @@ const TIPS: [(&str, &str); 11] = [
     ),
 ];
 
-/// Replaces clap's tips for an unknown option: nobody wants to pass one as the name of a test. `settings` are the keys
-/// of `runner.toml`.
-pub fn with_tip(mut error: clap::Error, settings: &[Declared]) -> clap::Error {
+/// Replaces clap's tips for an unknown option: nobody wants to pass one as the name of a test, or to be offered an option
+/// for another layout than that of their tree.
+pub fn with_tip(mut error: clap::Error, layout: Layout) -> clap::Error {
     if error.kind() != ErrorKind::UnknownArgument {
         return error;
     }
     error.remove(ContextKind::Suggested);
+    if let Some(similar) = error.get(ContextKind::SuggestedArg)
+        && !is_for_layout(&similar.to_string(), layout)
+    {
+        error.remove(ContextKind::SuggestedArg);
+    }
     let option = error.get(ContextKind::InvalidArg).map(ToString::to_string);
-    if let Some(tip) = option.and_then(|option| tip_for(&option, settings)) {
+    if let Some(tip) = option.and_then(|option| tip_for(&option)) {
         error.remove(ContextKind::SuggestedArg);
         error.insert(
             ContextKind::Suggested,
@@ -99,15 +107,30 @@ pub fn with_tip(mut error: clap::Error, settings: &[Declared]) -> clap::Error {
     error
 }
 
-fn tip_for(option: &str, settings: &[Declared]) -> Option<String> {
+/// Whether an option, with its dashes, is of use in a tree with this layout.
+fn is_for_layout(option: &str, layout: Layout) -> bool {
+    let name = option.trim_start_matches('-');
+    let command = Args::command();
+    let arg = command.get_arguments().find(|arg| {
+        arg.get_long() == Some(name) || arg.get_all_aliases().is_some_and(|all| all.contains(&name))
+    });
+    match arg.and_then(Arg::get_help_heading) {
+        Some(heading::V8 | heading::V8_BUILD) => layout == Layout::V8,
+        Some(heading::NODE) => layout == Layout::Node,
+        Some(heading::OLD) => layout != Layout::Plain,
+        _ => true,
+    }
+}
+
+fn tip_for(option: &str) -> Option<String> {
     for (spellings, tip) in TIPS {
         if spellings.split(' ').any(|known| known == option) {
             return Some(tip.into());
         }
     }
     let key = option.strip_prefix("--")?;
-    let setting = settings
-        .iter()
+    let setting = all(Settings::OPTIONS)
+        .into_iter()
         .find(|setting| setting.rule.key_only && setting.key() == key)?;
     let variable = upper(&setting.key());
     Some(format!(

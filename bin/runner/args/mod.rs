@@ -2,7 +2,6 @@
 //!
 //! These types only hold what was typed. What it means is decided in [`resolve`](super::resolve).
 
-pub mod executors;
 pub mod help;
 pub mod inert;
 pub mod modes;
@@ -17,15 +16,14 @@ use std::path::PathBuf;
 
 use clap::{ArgAction, ArgMatches, FromArgMatches, Parser, ValueEnum};
 use flotilla_options::{heading, options};
-use flotilla_run::request::looks_like_run;
+use flotilla_run::request::{ExecutorOptions, looks_like_run};
 use flotilla_suites::Shard;
 
-use self::executors::ExecutorArgs;
 use self::help::AFTER_HELP;
 use self::inert::InertArgs;
-use self::modes::{CommandArgs, Control, Special};
+use self::modes::{Control, Special};
 use self::settings::Settings;
-use self::tree::{BuildArgs, BuildFlags, TreeArgs};
+use self::tree::TreeArgs;
 use crate::manual;
 
 /// All subcommands.
@@ -83,14 +81,6 @@ options! {
         #[command(flatten)]
         pub tree: TreeArgs [group],
 
-        /// The builds to test.
-        #[command(flatten)]
-        pub builds: BuildArgs [group],
-
-        /// How the build was configured.
-        #[command(flatten)]
-        pub made: BuildFlags [group],
-
         /// How often tests run.
         #[command(flatten)]
         pub control: Control [group],
@@ -108,14 +98,6 @@ options! {
         #[arg(long, value_name = "N", requires = "shard_count", help_heading = heading::SELECTION)]
         pub shard_run: Option<u32>,
 
-        /// Options that shape the commands of tests.
-        #[command(flatten)]
-        pub commands: CommandArgs [group],
-
-        /// Run the Nth of M shards, counted from 0.
-        #[arg(short = 'r', long = "run", value_name = "N,M", value_parser = node_shard, conflicts_with = "shard_count", help_heading = "Node.js")]
-        pub node_shard: Option<Shard>,
-
         /// List tests instead of running them. Some suites run a command for that.
         #[arg(long, help_heading = heading::LISTING)]
         pub list: bool,
@@ -128,42 +110,29 @@ options! {
         #[arg(long, help_heading = heading::LISTING)]
         pub cat: bool,
 
-        /// Options that runner.toml may set as well.
+        /// The options that are merged with those of runner.toml.
         #[command(flatten)]
         pub settings: Settings [group],
 
         /// Options for ssh, Slurm and Remote Execution.
         #[command(flatten)]
-        pub executors: ExecutorArgs [group],
-
-        /// Before the run, print how many tests are expected to pass, fail and so on. With --list, run nothing.
-        #[arg(long, help_heading = heading::OUTPUT)]
-        pub report: bool,
-
-        /// Before the run, print status file rules that match no test. With --list, run nothing.
-        #[arg(long, help_heading = heading::OUTPUT)]
-        pub warn_unused: bool,
+        pub executors: ExecutorOptions [group],
 
         /// Run only the variants stress and default, and skip tests that are slow or may pass or fail.
-        #[arg(long, conflicts_with = "variants", help_heading = heading::SELECTION)]
+        #[arg(long, conflicts_with = "variants", help_heading = heading::V8)]
         pub quickcheck: bool,
 
-        /// Directory with this machine's identity (see peerd) [default: FLOTILLA_HOME, or flotilla in the user's data
-        /// directory].
-        #[arg(long, value_name = "DIR", help_heading = heading::OTHER_MACHINES)]
-        pub home: Option<PathBuf>,
-
-        /// Print each command before it runs.
-        #[arg(short, long, help_heading = heading::OUTPUT)]
-        pub verbose: bool,
-
         /// Start tests in random order; SEED repeats an earlier order [default: a new seed].
-        #[arg(long, value_name = "SEED", require_equals = true, conflicts_with_all = ["list", "list_format", "cat"], help_heading = "Execution")]
+        #[arg(long, value_name = "SEED", require_equals = true, conflicts_with_all = ["list", "list_format", "cat"], help_heading = heading::EXECUTION)]
         pub shuffle: Option<Option<u32>>,
 
         /// Options for special runs.
         #[command(flatten)]
         pub special: Special [group],
+
+        /// Run the Nth of M shards, counted from 0.
+        #[arg(short = 'r', long = "run", value_name = "N,M", value_parser = node_shard, conflicts_with = "shard_count", help_heading = heading::NODE)]
+        pub node_shard: Option<Shard>,
 
         /// Print how to fetch the data that suites lack, and then run the tests.
         #[arg(long, help_heading = heading::OLD)]

@@ -1,8 +1,7 @@
 //! Lays the options that a record has kept below those of a command line, for `runner why`.
 
-use flotilla_options::{Declares, all};
+use flotilla_options::{Declares, Values, all};
 use flotilla_report::record::OptionValues;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -33,9 +32,6 @@ impl Args {
         values.extend(self.given());
         Ok(Self {
             tree: group(&values)?,
-            builds: group(&values)?,
-            made: group(&values)?,
-            commands: group(&values)?,
             settings: group(&values)?,
             ..self.clone()
         })
@@ -43,30 +39,10 @@ impl Args {
 
     /// Returns those that were given, of the groups that a record may have.
     fn given(&self) -> OptionValues {
-        let groups = [
-            given_in(&self.tree),
-            given_in(&self.builds),
-            given_in(&self.made),
-            given_in(&self.commands),
-            given_in(&self.settings),
-        ];
-        groups.into_iter().flatten().collect()
+        Values::of(&self.tree)
+            .and(Values::of(&self.settings))
+            .by_key()
     }
-}
-
-/// Returns the options of a group that do not have their defaults.
-fn given_in<G: Serialize + Default>(group: &G) -> OptionValues {
-    let mut given = values(group);
-    let defaults = values(&G::default());
-    given.retain(|name, value| defaults.get(name) != Some(value));
-    given
-}
-
-fn values(group: &impl Serialize) -> OptionValues {
-    // A group is a struct of plain values, so neither step can fail.
-    serde_json::to_value(group)
-        .and_then(serde_json::from_value)
-        .unwrap_or_default()
 }
 
 /// Makes a group from those of the values that belong to it.

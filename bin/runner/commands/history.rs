@@ -47,9 +47,9 @@ pub(super) enum HistoryView {
 /// The options that `--help` shows: those that choose a tree and a configuration. A run's other options are accepted,
 /// but hidden.
 const VISIBLE: &[&str] = option_ids!(HistoryCommand: json, n, run.tests, run.tree.root, run.tree.no_config,
-    run.builds.arch_and_mode, run.settings.outdir, run.settings.arch, run.settings.mode, run.settings.test_root,
-    run.settings.shell, run.settings.shell_dir, run.settings.isolates, run.settings.gc_stress,
-    run.settings.extra_flags, run.settings.command_prefix);
+    run.settings.builds.arch_and_mode, run.settings.builds.outdir, run.settings.builds.arch, run.settings.builds.mode, run.settings.suites.test_root,
+    run.settings.builds.shell, run.settings.suites.shell_dir, 
+    run.settings.invocation.extra_flags, run.settings.invocation.command_prefix);
 
 /// Returns the command line of `runner history`.
 pub fn command() -> Command {
@@ -168,14 +168,13 @@ fn selectors(selection: &Selection) -> Result<Vec<String>, PlanError> {
 
 /// Whether the options choose a configuration, and not only the settings.
 fn chooses_configuration(args: &Args, request: &Request) -> bool {
-    let Args {
-        settings, builds, ..
-    } = args;
+    let settings = &args.settings;
+    let builds = &settings.builds;
     let names = [
-        &settings.arch,
-        &settings.mode,
-        &settings.shell,
-        &settings.command_prefix,
+        &settings.builds.arch,
+        &settings.builds.mode,
+        &settings.builds.shell,
+        &settings.invocation.command_prefix,
         &builds.arch_and_mode,
     ];
     let configured = request

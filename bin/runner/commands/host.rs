@@ -9,8 +9,8 @@ use flotilla_report::terminal::Color;
 use flotilla_report::{Console, Style};
 use flotilla_run::Intent;
 use flotilla_run::plan::TreeSetup;
-use flotilla_run::request::Environment;
-use flotilla_suites::{Host, OpenError, Options, ShellProbe};
+use flotilla_run::request::{Builds, Environment, Invocation};
+use flotilla_suites::{Host, OpenError, Options, ShellProbe, SuiteOptions};
 
 use super::error::CommandError;
 use super::output::{create, print};
@@ -102,9 +102,18 @@ impl EngineArgs {
         environment: &Environment,
     ) -> Result<Options, CommandError> {
         let settings = Settings {
-            shell: self.program.or(self.shell),
-            extra_flags: self.extra_flags,
-            host,
+            builds: Builds {
+                shell: self.program.or(self.shell),
+                ..Builds::default()
+            },
+            invocation: Invocation {
+                extra_flags: self.extra_flags,
+                ..Invocation::default()
+            },
+            suites: SuiteOptions {
+                host,
+                ..SuiteOptions::default()
+            },
             ..Settings::default()
         };
         let mut args = args::Args {

@@ -98,9 +98,10 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     )?
     .subject;
     project.has_users_test262 =
-        own.test262.is_some() && project.test262.is_none() && project.gtest.is_empty();
+        own.suites.test262.is_some() && project.test262.is_none() && project.gtest.is_empty();
     // The environment and the user's own settings name an engine too.
     let configured = own
+        .builds
         .shell
         .filter(|shell| shell != BUILTIN)
         .map(PathBuf::from);

@@ -6,12 +6,14 @@ use std::io::{self, Read};
 use std::path::{Component, Path, PathBuf};
 
 use flotilla_messages::untrusted::{LONG, untrusted_text};
-use flotilla_options::{Declares, Rule, all, paths};
+use flotilla_options::paths::{self, OnePath};
+use flotilla_options::{Declares, Rule, all};
 use flotilla_os::ReadRoot;
 use flotilla_os::files::{is_private, other_owner};
 use flotilla_report::is_protected;
 use toml::{Table, Value};
 
+use super::keys::ValidKeys;
 use crate::options::{ConfigError, parse};
 use crate::runner::args::settings::{ALIASES, Settings};
 
@@ -64,7 +66,8 @@ impl ConfigFile {
     /// # Errors
     /// [`ConfigError::Content`]
     pub fn parse(path: PathBuf, text: &str) -> Result<Self, ConfigError> {
-        let (typed, mut settings) = parse::<Settings>(&path, text).map_err(|error| {
+        let parsed = parse::<ValidKeys>(&path, text).and_then(|_| parse::<Settings>(&path, text));
+        let (typed, mut settings) = parsed.map_err(|error| {
             if may_have_credentials(text) {
                 without_values(error)
             } else {
@@ -263,7 +266,7 @@ impl TreeRights<'_> {
     /// Replaces a path by the absolute one, if that is below the root.
     fn anchor(self, value: &mut Value) -> Result<(), Refusal> {
         // Read as the settings will read it: a path may be written in hexadecimal digits.
-        let path: Option<PathBuf> = paths::OnePath::deserialize(value.clone())?;
+        let path = OnePath::deserialize(value.clone())?;
         let path = below(self.root, &path.unwrap_or_default());
         let path = path.map_err(|how| Refusal::Outside {
             value: untrusted_text(value.to_string(), LONG),

@@ -2,21 +2,21 @@
 //! environment < command line.
 
 mod file;
+mod keys;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::{System, with_bytes_shown};
+use flotilla_options::{Declares, all, paths};
 use flotilla_os::PathExt;
 use flotilla_run::request::{BUILTIN, RemoteUrl, expanded};
-use flotilla_suites::{SETTINGS_FILE, guide};
+use flotilla_suites::{SETTINGS_FILE, SuiteOptions, guide};
 use serde::Deserialize;
 use serde::de::Error as _;
 use toml::{Table, Value};
 
 pub use self::file::{ConfigFile, owner};
-use flotilla_options::Declares;
-
 use self::file::{TreeRights, without_values};
 use super::args::settings::{ALIASES, Settings};
 use crate::options::{ConfigError, Entries, Section, environment, hint_for, lay, upper};
@@ -178,19 +178,27 @@ fn merged(mut layers: Vec<Table>, root: &Path) -> Result<Settings, ConfigError> 
     let Sections {
         runner: mut settings,
     } = lay(SECTIONS, layers)?;
-    for dir in [&mut settings.test262, &mut settings.wpt]
+    for dir in [&mut settings.suites.test262, &mut settings.suites.wpt]
         .into_iter()
         .flatten()
     {
         *dir = root.join(expanded(dir).as_ref().unwrap_or(dir));
     }
-    settings.temp_dir = settings.temp_dir.map(|dir| root.join(dir));
-    if let Some(name) = settings.shell.as_deref().filter(|name| *name != BUILTIN)
+    settings.invocation.temp_dir = settings.invocation.temp_dir.map(|dir| root.join(dir));
+    if let Some(name) = settings
+        .builds
+        .shell
+        .as_deref()
+        .filter(|name| *name != BUILTIN)
         && let Some(path) = in_path(name, root)
     {
-        settings.shell = Some(text("shell", path)?);
+        settings.builds.shell = Some(text("shell", path)?);
     }
-    settings.host = settings.host.map(|host| host_in(root, host)).transpose()?;
+    settings.suites.host = settings
+        .suites
+        .host
+        .map(|host| host_in(root, host))
+        .transpose()?;
     Ok(settings)
 }
 
@@ -236,12 +244,12 @@ fn file_layers(sources: &Sources<'_>, profile: Option<&str>) -> Result<Vec<Table
         .as_mut()
         .filter(|user| user.settings.contains_key("test262"))
     {
-        let Settings {
+        let SuiteOptions {
             gtest,
             test_root,
             wpt,
             ..
-        } = &sources.options;
+        } = &sources.options.suites;
         let has_suites = guide(sources.root).is_some() || tree.as_ref().is_some_and(names_suites);
         if has_suites || !gtest.is_empty() || test_root.is_some() || wpt.is_some() {
             user.settings.remove("test262");
@@ -312,7 +320,27 @@ fn layer_of(
 ) -> Result<Table, ConfigError> {
     let mut table = Table::try_from(settings)?;
     table.retain(|key, value| given(key, value));
+    for option in all(Settings::OPTIONS) {
+        if option.rule.path
+            && let Some(value) = table.get_mut(&option.key())
+        {
+            make_absolute(value);
+        }
+    }
     Ok(section(table))
+}
+
+/// Makes the paths in a value absolute: those of the command line and the environment are relative to the current
+/// directory. Paths in `runner.toml` are relative to the root, as `--outdir` always is.
+fn make_absolute(value: &mut Value) {
+    match value {
+        Value::Array(values) => values.iter_mut().for_each(make_absolute),
+        Value::String(text) => {
+            let path = paths::path(text.clone()).unwrap_or_default();
+            *text = paths::text(&std::path::absolute(&path).unwrap_or(path));
+        }
+        _ => {}
+    }
 }
 
 /// Whether a command line with this value has the option: a flag there cannot be false, and an empty list means none
@@ -335,37 +363,31 @@ fn check(table: Table) -> Result<(), toml::de::Error> {
     runner.check().map_err(toml::de::Error::custom)
 }
 
-/// Makes paths absolute: those of the command line and the environment are relative to the current directory. Paths in
-/// `runner.toml` are relative to the root, as `--outdir` always is.
+/// Expands `~`, and finds the programs and files that the command line or the environment names.
 ///
 /// # Errors
 /// [`ConfigError::Path`]
 fn from_here(mut settings: Settings) -> Result<Settings, ConfigError> {
     let absolute = |path: PathBuf| std::path::absolute(&path).unwrap_or(path);
-    settings.test_root = settings.test_root.map(absolute);
-    settings.expectations = settings.expectations.into_iter().map(absolute).collect();
-    settings.skip_list = settings.skip_list.into_iter().map(absolute).collect();
-    settings.gtest = settings.gtest.into_iter().map(absolute).collect();
-    for dir in [&mut settings.test262, &mut settings.wpt]
+    for dir in [&mut settings.suites.test262, &mut settings.suites.wpt]
         .into_iter()
         .flatten()
     {
-        *dir = absolute(expanded(dir).unwrap_or_else(|| dir.clone()));
+        *dir = expanded(dir).unwrap_or_else(|| dir.clone());
     }
-    settings.shell_dir = settings.shell_dir.map(absolute);
-    settings.temp_dir = settings.temp_dir.map(absolute);
-    settings.host = settings
+    settings.suites.host = settings
+        .suites
         .host
         .map(|host| host_in(Path::new("."), host))
         .transpose()?;
-    let shell = settings.shell.map(|shell| match shell.as_str() {
+    let shell = settings.builds.shell.map(|shell| match shell.as_str() {
         BUILTIN => Ok(shell),
         _ => text(
             "shell",
             in_path(&shell, Path::new(".")).unwrap_or_else(|| absolute(shell.into())),
         ),
     });
-    settings.shell = shell.transpose()?;
+    settings.builds.shell = shell.transpose()?;
     Ok(settings)
 }
 
@@ -415,10 +437,11 @@ fn keep_with_their_server(layers: &mut [Table], section: &str) {
 mod tests {
     use clap::Parser;
     use flotilla_report::ProgressStyle;
+    use flotilla_run::request::{Builds, ConsoleOutput, Machines};
+    use flotilla_suites::Filter;
 
     use super::*;
     use crate::runner::args::Args;
-    use crate::runner::args::settings::Filter;
 
     /// Loads the settings of a tree with this file, these variables and this command line.
     fn loaded(
@@ -464,16 +487,17 @@ mod tests {
             &[],
             &[],
         );
-        assert_eq!(settings.jobs, Some(3));
-        assert_eq!(settings.slow_tests, Some(Filter::Skip));
-        assert_eq!(settings.progress, Some(ProgressStyle::Dots));
+        assert_eq!(settings.machines.jobs, Some(3));
+        assert_eq!(settings.select.slow_tests, Some(Filter::Skip));
+        assert_eq!(settings.console.progress, Some(ProgressStyle::Dots));
     }
 
     #[test]
     fn each_layer_comes_before_the_one_below() {
         let file = "timeout = 1\n[profile.ci]\ntimeout = 2\n";
         let variable = [("FLOTILLA_RUNNER__TIMEOUT", "3")];
-        let timeout = |variables: &[_], words: &[_]| settings(file, variables, words).timeout;
+        let timeout =
+            |variables: &[_], words: &[_]| settings(file, variables, words).invocation.timeout;
         assert_eq!(timeout(&[], &[]), Some(1));
         assert_eq!(timeout(&[], &["--profile=ci"]), Some(2));
         assert_eq!(timeout(&[(PROFILE_VARIABLE, "ci")], &[]), Some(2));
@@ -495,8 +519,11 @@ mod tests {
         let variables = [("FLOTILLA_RUNNER__EXTRA_FLAGS", "--c")];
         let words = ["--profile=p", "--extra-flags=--d", "--peer=b", "--peer=c"];
         let settings = settings(file, &variables, &words);
-        assert_eq!(settings.extra_flags, ["--a", "--b", "--c", "--d"]);
-        assert_eq!(settings.peer, ["b", "c"]);
+        assert_eq!(
+            settings.invocation.extra_flags,
+            ["--a", "--b", "--c", "--d"]
+        );
+        assert_eq!(settings.machines.peer, ["b", "c"]);
     }
 
     #[test]
@@ -521,7 +548,7 @@ mod tests {
         );
         let network = |file: &str, words: &[_]| {
             let settings = settings(file, &[], words);
-            (settings.network, settings.no_network)
+            (settings.machines.network, settings.machines.no_network)
         };
         assert_eq!(
             network("no-network = true\n", &["--network"]),
@@ -540,15 +567,15 @@ mod tests {
     #[test]
     fn a_profile_can_switch_a_flag_off() {
         let file = "time = true\n[profile.quiet]\ntime = false\n";
-        assert!(settings(file, &[], &[]).time);
-        assert!(!settings(file, &[], &["--profile=quiet"]).time);
+        assert!(settings(file, &[], &[]).console.time);
+        assert!(!settings(file, &[], &["--profile=quiet"]).console.time);
     }
 
     #[test]
     fn a_variable_can_switch_a_flag_off() {
         let off = [("FLOTILLA_RUNNER__TIME", "false")];
-        assert!(!settings("time = true\n", &off, &[]).time);
-        assert!(settings("time = true\n", &off, &["--time"]).time);
+        assert!(!settings("time = true\n", &off, &[]).console.time);
+        assert!(settings("time = true\n", &off, &["--time"]).console.time);
     }
 
     #[test]
@@ -603,7 +630,10 @@ mod tests {
         assert_eq!(
             loaded.settings,
             Settings {
-                progress: Some(ProgressStyle::Dots),
+                console: ConsoleOutput {
+                    progress: Some(ProgressStyle::Dots),
+                    ..ConsoleOutput::default()
+                },
                 ..Settings::default()
             }
         );
@@ -617,8 +647,14 @@ mod tests {
         use std::os::unix::ffi::OsStrExt;
         let odd = PathBuf::from(OsStr::from_bytes(b"/a\xff b"));
         let options = Settings {
-            outdir: Some(odd.clone()),
-            inputs: vec![odd.clone()],
+            builds: Builds {
+                outdir: Some(odd.clone()),
+                ..Builds::default()
+            },
+            machines: Machines {
+                inputs: vec![odd.clone()],
+                ..Machines::default()
+            },
             ..Settings::default()
         };
         let root = tempfile::tempdir().unwrap();
@@ -635,7 +671,7 @@ mod tests {
         };
         let settings = load(&sources).unwrap().settings;
         assert_eq!(
-            (settings.outdir, settings.inputs),
+            (settings.builds.outdir, settings.machines.inputs),
             (Some(odd.clone()), vec![odd])
         );
     }
@@ -653,7 +689,7 @@ mod tests {
             .map(|line| format!("{line}\n"))
             .collect();
         let table: Table = uncommented.parse().unwrap();
-        let known = flotilla_options::all(Settings::OPTIONS);
+        let known = flotilla_options::in_files(Settings::OPTIONS);
         let missing: Vec<_> = known
             .iter()
             .map(flotilla_options::Declared::key)
@@ -667,7 +703,7 @@ mod tests {
         let allowed: Vec<&str> = uncommented.lines().filter(is_allowed).collect();
         let settings = settings(&allowed.join("\n"), &[], &["--profile=ci"]);
         assert_eq!(
-            (settings.progress, settings.timeout),
+            (settings.console.progress, settings.invocation.timeout),
             (Some(ProgressStyle::Ci), Some(60))
         );
     }

@@ -18,7 +18,7 @@ pub fn check(given: &Given<'_>, request: &Request) -> Result<(), ResolveError> {
     if *mode == Mode::Inquiry {
         return Ok(());
     }
-    let host = request.subject.host.as_ref();
+    let host = request.subject.suites.host.as_ref();
     let host_file = host.map(|host| request.subject.root.join(host));
     check_visible(
         request.named_paths().into_iter().chain(host_file),
@@ -90,7 +90,8 @@ fn conflict(given: &Given<'_>, request: &Request) -> Option<&'static str> {
             "--baseline cannot be used with --local-jobs=0: the baseline runs unconfined, on this machine",
         );
     }
-    if baseline.excuses && (outputs.updates_expected || outputs.files.write_expectations.is_some())
+    if baseline.excuses
+        && (outputs.updates_expected || outputs.reports.write_expectations.is_some())
     {
         return Some(
             "--baseline-ok cannot be used with --update or --write-expectations, which would miss the excused failures",

@@ -6,24 +6,21 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use flotilla_messages::System;
+use flotilla_options::Values;
 use flotilla_report::{GithubStep, ProgressStyle};
 use flotilla_run::request::{
-    BUILTIN, BaselinePolicy, Builds, CacheMode, ConsoleOutput, CutOff, Environment, Invocation,
-    LaunchTable, Machines, NetworkUse, Order, Outputs, Policy, RemoteTable, ReportPaths, Request,
-    Selection, Subject, Warm,
+    BUILTIN, BaselinePolicy, CacheMode, CutOff, Environment, Invocation, LaunchTable, Machines,
+    Order, Outputs, Policy, RemoteTable, ReportOptions, Request, Selection, Subject,
 };
 use flotilla_scheduler::ConfirmFailures;
 use flotilla_suites::expectations::{KNOWN_FAILURES, QUICKJS_ERRORS, may_be_plain_list};
-use flotilla_suites::{Filter, FlakyTests, Framework, Layout, Repeats, Shard};
+use flotilla_suites::{Filter, Layout, NodeOptions, Repeats, SelectOptions, Shard, V8Options};
 
 use super::error::ResolveError;
 use super::locate::Located;
 use super::mode::Mode;
-use crate::runner::args::executors::RemoteCache;
-use crate::runner::args::settings::{
-    self, ChangingInputs, Confirm, Flaky, OnFlaky, OnMissing, Settings,
-};
-use crate::runner::args::{Args, SUBCOMMANDS, modes};
+use crate::runner::args::settings::{self, ChangingInputs, Confirm, Flaky, Settings};
+use crate::runner::args::{Args, SUBCOMMANDS};
 
 /// The time that the tree's own runner has for `runner verify`. It lists about a thousand tests a second.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -49,14 +46,20 @@ impl Given<'_> {
             policy: self.policy(),
             machines: self.machines(),
             outputs: self.outputs(),
+            typed: Values::of(&self.args.settings)
+                .by_key()
+                .into_keys()
+                .collect(),
             environment: self.environment.clone(),
             configured: None,
         }
     }
 
-    /// Whether the tree is a checkout of Node.js, whose own runner has further options and variables.
-    pub fn is_node(&self) -> bool {
-        Layout::at(&self.located.root, None) == Layout::Node
+    fn layout(&self) -> Layout {
+        Layout::at(
+            &self.located.root,
+            self.settings.suites.test_root.as_deref(),
+        )
     }
 
     fn subject(&self) -> Subject {
@@ -76,31 +79,14 @@ impl Given<'_> {
                 .clone()
                 .or_else(|| self.profile_of_environment()),
             sandbox: self.environment.sandbox.is_some(),
-            builds: Builds {
-                outdir: settings.outdir.clone(),
-                arch: settings.arch.clone(),
-                mode: settings.mode.clone(),
-                arch_and_mode: args.builds.arch_and_mode.clone(),
-                gn: args.builds.gn,
-                buildbot: args.builds.buildbot,
-                made_with: args.made.made_with(),
-                novfp3: args.made.novfp3,
-                build_type: settings.build_type.clone(),
-            },
-            test_root: settings.test_root.clone(),
-            test262: settings.test262.clone(),
-            wpt: settings.wpt.clone(),
-            gtest: settings.gtest.clone(),
-            shell: settings.shell.clone(),
+            builds: settings.builds.clone(),
             shell_name: args
                 .settings
+                .builds
                 .shell
                 .clone()
                 .filter(|typed| is_name_for_path(typed)),
-            host: settings.host.clone(),
-            shell_dir: settings.shell_dir.clone(),
-            expectations: settings.expectations.clone(),
-            skip_list: settings.skip_list.clone(),
+            suites: settings.suites.clone(),
         }
     }
 
@@ -132,17 +118,12 @@ impl Given<'_> {
             filters: args.filter.clone(),
             shard: self.shard().unwrap_or_default(),
             rerun_failed: args.control.rerun_failed.clone(),
-            variants: self.variants(),
-            slow_tests: quick.unwrap_or(filter(settings.slow_tests)),
-            pass_fail_tests: quick.unwrap_or(filter(settings.pass_fail_tests)),
-            flaky_tests: settings.flaky_tests.map(flaky_tests),
-            flaky_from_history: settings.flaky_from_history,
-            run_skipped: settings.run_skipped,
-            slow_simulator_tests: args.made.dont_skip_slow_simulator_tests,
-            features: args.commands.features.clone(),
-            one_mode: args.commands.one_mode,
-            skip_tests: args.commands.skip_tests.clone(),
-            allows_missing: settings.missing.map(|missing| missing == OnMissing::Skip),
+            options: SelectOptions {
+                variants: self.variants(),
+                slow_tests: quick.or(settings.select.slow_tests),
+                pass_fail_tests: quick.or(settings.select.pass_fail_tests),
+                ..settings.select
+            },
             recalled: None,
         }
     }
@@ -206,57 +187,31 @@ impl Given<'_> {
     }
 
     fn invocation(&self) -> Invocation {
-        let Self { args, settings, .. } = *self;
-        let commands = &args.commands;
-        let is_node = self.is_node();
-        let mut temp_dir = settings.temp_dir.clone();
-        if is_node && temp_dir.is_none() {
-            temp_dir = self
-                .environment
-                .variable("NODE_TEST_DIR")
-                .and_then(|dir| std::path::absolute(dir).ok());
+        let mut invocation = self.settings.invocation.clone();
+        // The options of another layout must not reach a suite, nor the history. The plan names those that were typed.
+        let layout = self.layout();
+        if layout != Layout::V8 {
+            invocation.v8 = V8Options::default();
         }
-        let mut warm = commands.warm.map(|tests| Warm {
-            tests,
-            checked_percent: commands.warm_check,
-        });
+        if layout == Layout::Node {
+            invocation.node.check_deopts |=
+                self.settings.console.progress == Some(ProgressStyle::Deopts);
+            if invocation.temp_dir.is_none() {
+                let dir = self.environment.variable("NODE_TEST_DIR");
+                invocation.temp_dir = dir.and_then(|dir| std::path::absolute(dir).ok());
+            }
+        } else {
+            invocation.node = NodeOptions::default();
+        }
         // Only a cold result clears a failure in the history.
         if self.args.control.rerun_failed.is_some() {
-            warm = None;
+            invocation.test262.warm = None;
+            invocation.test262.warm_check = None;
         }
-        Invocation {
-            extra_flags: settings.extra_flags.clone(),
-            command_prefix: settings.command_prefix.clone(),
-            valgrind: commands.valgrind,
-            sancov_dir: commands
-                .sancov_dir
-                .as_ref()
-                .map(|dir| std::path::absolute(dir).unwrap_or(dir.clone())),
-            // For V8's runner, 0 asks for a new seed.
-            random_seed: settings.random_seed.filter(|seed| *seed != 0),
-            timeout: settings.timeout,
-            max_output: settings.max_output,
-            framework: match commands.framework {
-                None | Some(modes::Framework::Default | modes::Framework::StandardRunner) => {
-                    Framework::StandardRunner
-                }
-                Some(modes::Framework::NumFuzzer) => Framework::NumFuzzer,
-            },
-            no_harness: settings.no_harness,
-            isolates: settings.isolates,
-            gc_stress: settings.gc_stress,
-            random_gc_stress: settings.random_gc_stress,
-            warm,
-            node_args: settings.node_args.clone(),
-            special_command: settings.special_command.clone(),
-            worker: settings.worker,
-            expect_fail: settings.expect_fail,
-            check_deopts: settings.check_deopts
-                || (is_node && settings.progress == Some(ProgressStyle::Deopts)),
-            abort_on_timeout: settings.abort_on_timeout,
-            isolate_network: is_node && settings.isolate_network,
-            temp_dir,
-        }
+        // For V8's runner, 0 asks for a new seed.
+        invocation.random_seed.take_if(|seed| *seed == 0);
+        invocation.command_prefix.take_if(|words| words.is_empty());
+        invocation
     }
 
     fn policy(&self) -> Policy {
@@ -324,7 +279,11 @@ impl Given<'_> {
         if let Some(count) = special.stress.filter(|count| count.get() > 1) {
             return Repeats::Same(count);
         }
-        let has_seed = self.settings.random_seed.is_some_and(|seed| seed != 0);
+        let has_seed = self
+            .settings
+            .invocation
+            .random_seed
+            .is_some_and(|seed| seed != 0);
         match special.random_seed_stress_count.map(NonZeroU32::new) {
             None | Some(Some(NonZeroU32::MIN)) => Repeats::Once,
             Some(None) if has_seed => Repeats::EndlessSame,
@@ -357,57 +316,46 @@ impl Given<'_> {
     }
 
     fn machines(&self) -> Machines {
-        let Self { args, settings, .. } = *self;
-        let mut jobs = settings.jobs;
-        if self.is_node() && jobs.unwrap_or(0) == 0 {
-            jobs = self
-                .environment
-                .text("JOBS")
-                .and_then(|jobs| jobs.parse().ok());
-        }
         let mut machines = Machines {
-            jobs,
-            local_jobs: settings.local_jobs,
-            max_heavy_tests: settings.max_heavy_tests,
-            network: self.network(),
-            peer: settings.peer.clone(),
-            home: args.home.clone(),
-            network_min_seconds: settings.network_min_seconds,
-            peer_timeout: settings.peer_timeout,
-            infra_retries: settings.infra_retries,
-            infra_wait: settings.infra_wait,
-            inputs: settings.inputs.clone(),
-            env: settings.env.clone(),
+            executors: self.args.executors.clone(),
             launch: self.launch(),
             remote: self.remote(),
+            ..self.settings.machines.clone()
         };
-        if args.special.no_capture {
+        if self.layout() == Layout::Node && machines.jobs.unwrap_or(0) == 0 {
+            let jobs = self.environment.text("JOBS");
+            machines.jobs = jobs.and_then(|jobs| jobs.parse().ok());
+        }
+        // The command that reruns a rare failure must not take its result from the cache.
+        if self.runs_tests_again() && machines.remote.url.is_some() {
+            machines.executors.remote_cache = machines.remote.cache;
+        }
+        // An option that names a machine overrides `no-network` of a file.
+        if self.names_machines() {
+            machines.no_network = false;
+        }
+        let no_capture = self.settings.console.no_capture;
+        if no_capture {
             // The output of one test at a time is shown, and only this machine has it at once.
             machines.jobs = Some(1);
             machines.local_jobs = None;
         }
-        if args.special.no_capture || self.environment.sandbox.is_some() {
-            machines.network = NetworkUse::Off;
+        if no_capture || self.environment.sandbox.is_some() {
+            machines.no_network = true;
             machines.peer.clear();
             machines.local_jobs.take_if(|jobs| *jobs == 0);
         }
+        machines.network &= !machines.no_network;
         machines
     }
 
-    fn network(&self) -> NetworkUse {
+    fn names_machines(&self) -> bool {
         let given = &self.args.executors;
-        let names_workers = !given.ssh.is_empty()
-            || !given.launch_commands.is_empty()
+        !given.ssh.is_empty()
+            || !given.launch.is_empty()
             || given.slurm > Some(0)
-            || given.listen.is_some();
-        // An option that names a machine overrides `no-network` of a file.
-        if self.settings.no_network && !names_workers && given.remote_url.is_none() {
-            NetworkUse::Off
-        } else if self.settings.network {
-            NetworkUse::Wanted
-        } else {
-            NetworkUse::IfPossible
-        }
+            || given.listen.is_some()
+            || given.remote.is_some()
     }
 
     /// Returns the table `[launch]` with the options that override it. Arguments for sbatch are added.
@@ -417,14 +365,17 @@ impl Given<'_> {
         if !given.ssh.is_empty() {
             launch.ssh.hosts.clone_from(&given.ssh);
         }
-        if !given.launch_commands.is_empty() {
-            launch.commands.clone_from(&given.launch_commands);
+        if !given.launch.is_empty() {
+            launch.commands.clone_from(&given.launch);
         }
         let slurm = &mut launch.slurm;
         slurm.pilots = given.slurm.unwrap_or(slurm.pilots);
-        slurm
-            .args
-            .extend(given.slurm_args.iter().flat_map(|words| words.0.clone()));
+        slurm.args.extend(
+            given
+                .slurm_args
+                .iter()
+                .flat_map(|words| words.value.0.clone()),
+        );
         slurm.listen = given.slurm_listen.clone().or(slurm.listen.take());
         let join = &mut launch.join;
         join.listen = given.listen.clone().or(join.listen.take());
@@ -440,7 +391,7 @@ impl Given<'_> {
     fn remote(&self) -> RemoteTable {
         let given = &self.args.executors;
         let mut remote = self.settings.remote.clone().unwrap_or_default();
-        if let Some(url) = &given.remote_url {
+        if let Some(url) = &given.remote {
             // Credentials that were written for one server must not reach another.
             if remote
                 .url
@@ -451,14 +402,11 @@ impl Given<'_> {
             }
             remote.url = Some(url.clone());
         }
-        remote.cache = match given.remote_cache {
+        remote.cache = given.remote_cache.or(remote.cache);
+        if self.runs_tests_again() {
             // These tests are meant to run again, whatever an action cache knows.
-            _ if self.runs_tests_again() => Some(CacheMode::Off),
-            None => remote.cache,
-            Some(RemoteCache::Off) => Some(CacheMode::Off),
-            Some(RemoteCache::Read) => Some(CacheMode::Read),
-            Some(RemoteCache::On) => Some(CacheMode::On),
-        };
+            remote.cache = Some(CacheMode::Off);
+        }
         remote
     }
 
@@ -468,7 +416,7 @@ impl Given<'_> {
         let mut github = github_step(
             self.environment,
             settings.no_github,
-            settings.progress,
+            settings.console.progress,
             &self.located.root,
         );
         if *self.mode == Mode::UntilFail
@@ -478,26 +426,13 @@ impl Given<'_> {
             step.summary = None;
         }
         Outputs {
-            console: Some(self.console()),
-            files: ReportPaths {
-                json_report: settings.json_report.clone(),
-                junit: settings.junit.clone(),
-                logfile: settings.logfile.clone(),
+            console: Some(settings.console.clone()),
+            reports: ReportOptions {
                 html: self.page(),
-                events: control.events.clone(),
-                conformance: control.conformance.clone(),
                 write_expectations: self.list_to_write(),
                 is_projects_list: self.writes_projects_list(),
-                keep_compiled: control.keep_compiled.clone(),
-                ci_test_completion: control.ci_test_completion.clone(),
-                flakiness_results: control.flakiness_results.clone(),
-                wptreport: control.wptreport.clone(),
-                log_test_schedule: control.log_test_schedule.clone(),
-                log_system_memory: control.log_system_memory.clone(),
+                ..settings.reports.clone()
             },
-            slow_tests_cutoff: settings.slow_tests_cutoff,
-            junittestsuite: settings.junittestsuite.clone(),
-            label: settings.label.clone(),
             opens_html: control.open,
             updates_expected: args.special.update,
             github,
@@ -518,7 +453,12 @@ impl Given<'_> {
         if !self.writes_projects_list() {
             return self.settings.write_expectations.clone().flatten();
         }
-        let mut lists = self.settings.expectations.iter().map(PathBuf::as_path);
+        let mut lists = self
+            .settings
+            .suites
+            .expectations
+            .iter()
+            .map(PathBuf::as_path);
         let own = lists.rfind(|list| may_be_plain_list(list) && !list.ends_with(QUICKJS_ERRORS));
         let list = self
             .located
@@ -530,9 +470,9 @@ impl Given<'_> {
 
     /// Returns the file of the HTML report. `--open` alone has one in the user's cache.
     fn page(&self) -> Option<PathBuf> {
-        let control = &self.args.control;
-        if control.html.is_some() || !control.open {
-            return control.html.clone();
+        let named = &self.settings.reports.html;
+        if named.is_some() || !self.args.control.open {
+            return named.clone();
         }
         Some(
             self.environment
@@ -541,24 +481,6 @@ impl Given<'_> {
                 .unwrap_or_default()
                 .join("report.html"),
         )
-    }
-
-    fn console(&self) -> ConsoleOutput {
-        let Self { args, settings, .. } = *self;
-        ConsoleOutput {
-            progress: settings.progress,
-            quiet: Some(settings.quiet).filter(|_| settings.quiet || settings.no_quiet),
-            show_output: settings.show_output,
-            color: settings.color.unwrap_or_default(),
-            no_input_handler: settings.no_input_handler,
-            explain: settings.explain,
-            time: settings.time,
-            verbose: args.verbose,
-            no_capture: args.special.no_capture,
-            report: args.report,
-            warn_unused: args.warn_unused,
-            is_continued: false,
-        }
     }
 }
 
@@ -604,21 +526,4 @@ fn lossy(names: &[OsString]) -> Vec<String> {
 
 fn seconds(count: u32) -> Duration {
     Duration::from_secs(count.into())
-}
-
-fn filter(given: Option<settings::Filter>) -> Filter {
-    match given {
-        None | Some(settings::Filter::DontCare) => Filter::DontCare,
-        Some(settings::Filter::Run) => Filter::Run,
-        Some(settings::Filter::Skip) => Filter::Skip,
-    }
-}
-
-fn flaky_tests(given: OnFlaky) -> FlakyTests {
-    match given {
-        OnFlaky::Run => FlakyTests::Run,
-        OnFlaky::Skip => FlakyTests::Skip,
-        OnFlaky::DontCare => FlakyTests::DontCare,
-        OnFlaky::KeepRetrying => FlakyTests::KeepRetrying,
-    }
 }

@@ -84,10 +84,14 @@ pub fn locate(args: &Args, environment: &Environment) -> Result<Located, Resolve
     }
 
     let settings = &args.settings;
-    let names_binaries = !gtest.is_empty() || !settings.gtest.is_empty();
-    let names_directory = [&settings.test_root, &settings.test262, &settings.wpt]
-        .iter()
-        .any(|dir| dir.is_some());
+    let names_binaries = !gtest.is_empty() || !settings.suites.gtest.is_empty();
+    let names_directory = [
+        &settings.suites.test_root,
+        &settings.suites.test262,
+        &settings.suites.wpt,
+    ]
+    .iter()
+    .any(|dir| dir.is_some());
     if root.is_none() && (names_binaries || names_directory) {
         root = Some(here()?);
     }

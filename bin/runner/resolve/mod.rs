@@ -25,7 +25,6 @@ pub use self::groups::github_step;
 use self::locate::{Located, locate};
 pub use self::mode::{Listing, Mode};
 use super::args::Args;
-use super::args::settings::Settings;
 use super::config::{self, RunnerConfig, Sources, UserFile};
 
 /// A command line that is refused.
@@ -106,15 +105,12 @@ pub fn tell(text: String) {
 
 fn sources<'a>(args: &'a Args, located: &'a Located, environment: &'a Environment) -> Sources<'a> {
     // The suites that TESTS name by their paths count as if options had named them.
-    let options = Settings {
-        gtest: [&args.settings.gtest[..], &located.gtest].concat(),
-        test262: args
-            .settings
-            .test262
-            .clone()
-            .or_else(|| located.test262.clone()),
-        ..args.settings.clone()
-    };
+    let mut options = args.settings.clone();
+    let suites = &mut options.suites;
+    suites.gtest.extend_from_slice(&located.gtest);
+    if suites.test262.is_none() {
+        suites.test262.clone_from(&located.test262);
+    }
     Sources {
         root: &located.root,
         root_given: args.tree.root.is_some() || environment.sandbox.is_some(),

@@ -51,7 +51,7 @@ impl Mode {
         }
         let is_list = args.list || args.list_format.is_some();
         let format = args.list_format.unwrap_or(ListFormat::Text);
-        if is_list && (args.report || args.warn_unused) {
+        if is_list && (args.settings.console.report || args.settings.console.warn_unused) {
             Self::List(Listing::Overview(format))
         } else if is_list {
             Self::List(Listing::Tests {

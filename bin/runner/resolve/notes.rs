@@ -42,9 +42,6 @@ pub fn of_options(given: &Given<'_>, request: &Request) -> Vec<String> {
         notes.push("--stress-only: use --variants=stress".into());
     }
     notes.extend(args.inert.notes());
-    if !given.is_node() {
-        notes.extend(outside_node(given));
-    }
     if let Ok(Some(shard)) = given.shard_of_environment()
         && let (index, count @ 2..) = shard.id_and_count()
     {
@@ -53,7 +50,7 @@ pub fn of_options(given: &Given<'_>, request: &Request) -> Vec<String> {
             index + 1
         ));
     }
-    if args.commands.warm.is_some() && args.control.rerun_failed.is_some() {
+    if args.settings.invocation.test262.warm.is_some() && args.control.rerun_failed.is_some() {
         notes.push(
             "--warm has no effect with --rerun-failed: each test runs in a process of its own"
                 .into(),
@@ -85,34 +82,6 @@ fn of_executors(given: &Given<'_>, request: &Request) -> Vec<String> {
     }
     if machines.remote.url.is_none() && typed.remote_cache.is_some() {
         notes.push("warning: --remote-cache has no effect without --remote".into());
-    }
-    notes
-}
-
-/// Returns a line for each option of Node's runner on the command line. A file may have them for other trees.
-fn outside_node(given: &Given<'_>) -> Vec<String> {
-    let typed = &given.args.settings;
-    let mut notes = Vec::new();
-    if typed.flaky_tests.is_some() {
-        notes.push("--flaky-tests has no effect: use --pass-fail-tests".into());
-    }
-    for (is_given, option) in [
-        (!typed.node_args.is_empty(), "--node-args"),
-        (typed.special_command.is_some(), "--special-command"),
-        (typed.expect_fail, "--expect-fail"),
-        (typed.worker, "--worker"),
-        (typed.check_deopts, "--check-deopts"),
-        (typed.abort_on_timeout, "--abort-on-timeout"),
-        (typed.build_type.is_some(), "--build-type"),
-        (typed.flaky_from_history, "--flaky-from-history"),
-        (typed.isolate_network, "--isolate-network"),
-        (given.args.commands.skip_tests.is_some(), "--skip-tests"),
-    ] {
-        if is_given {
-            notes.push(format!(
-                "{option} has no effect: it is for a checkout of Node.js"
-            ));
-        }
     }
     notes
 }

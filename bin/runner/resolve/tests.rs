@@ -120,6 +120,8 @@ impl Tree {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("runner.toml"), SETTINGS).unwrap();
+        // V8's options count only in its checkouts.
+        fs::create_dir_all(dir.path().join("tools/testrunner")).unwrap();
         Self(dir)
     }
 
@@ -261,7 +263,10 @@ fn the_command_for_a_rerun_resolves_to_the_same_tests() {
         assert_eq!(again.invocation, first.invocation, "{line}");
         assert_eq!(again.machines.launch, first.machines.launch, "{line}");
         assert_eq!(again.selection.tests, first.selection.tests, "{line}");
-        assert_eq!(again.selection.variants, first.selection.variants, "{line}");
+        assert_eq!(
+            again.selection.options.variants, first.selection.options.variants,
+            "{line}"
+        );
     }
 }
 

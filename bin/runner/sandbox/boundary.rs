@@ -163,6 +163,7 @@ impl<'a> Boundary<'a> {
             key_dir: home_with_key(options.value("home").map(PathBuf::from), &checkout),
             view: SandboxView {
                 checkout: checkout.clone().into(),
+                processes: "/proc".into(),
                 ..SandboxView::default()
             },
             descriptors: Vec::new(),

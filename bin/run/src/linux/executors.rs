@@ -9,9 +9,7 @@ use flotilla_cluster::proxy::{Gateway, Reach, Target, unused_name};
 use flotilla_messages::JOIN_SECRET_VARIABLE;
 use flotilla_net::join::{JoinKeys, JoinSecret, SecretError};
 
-use crate::request::{
-    LaunchTable, Machines, NetworkUse, RemoteTable, RemoteUrl, Request, expanded,
-};
+use crate::request::{LaunchTable, Machines, RemoteTable, RemoteUrl, Request, expanded};
 
 /// Why the settings of ssh, Slurm or Remote Execution cannot be followed.
 #[derive(Debug, thiserror::Error)]
@@ -87,7 +85,7 @@ impl Executors {
         let machines = &request.machines;
         let root = &request.subject.root;
         let cache = request.environment.cache_directory.as_deref();
-        if machines.network == NetworkUse::Off {
+        if machines.no_network {
             return Ok(Self::default());
         }
         let remote = machines.remote.clone();

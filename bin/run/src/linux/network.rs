@@ -34,7 +34,7 @@ use tokio::task::JoinHandle;
 use super::executors::{Executors, ExecutorsError, credentials};
 use super::foreign::{ForeignBuild, foreign_builds};
 use super::outside_files::{OutsideFileError, home_with_key, outside_files};
-use crate::request::{CacheMode, Machines, NetworkUse, Request};
+use crate::request::{CacheMode, Machines, Request};
 use crate::slots::descriptors_for;
 use crate::tree::environment;
 
@@ -324,7 +324,7 @@ impl Network {
 
     async fn find_peers(&mut self, needs: &NetworkNeeds<'_>) -> Result<PeersOptions, NoPeers> {
         let machines = &needs.request.machines;
-        if machines.network == NetworkUse::Off {
+        if machines.no_network {
             return Err(NoPeers::new(PeersError::Off, true));
         }
         let has_others = !self.executors.is_empty();
@@ -364,9 +364,8 @@ impl Network {
         has_others: bool,
     ) -> Result<(Found, bool), NoPeers> {
         let machines = &needs.request.machines;
-        let asked_for = machines.network == NetworkUse::Wanted
-            || !machines.peer.is_empty()
-            || self.is_needed(needs) && !has_others;
+        let asked_for =
+            machines.network || !machines.peer.is_empty() || self.is_needed(needs) && !has_others;
         let named = needs.request.machines.home.is_some();
         let Some(home) = Home::find(needs.request.machines.home.clone()) else {
             return Err(NoPeers::new(PeersError::NoHome, !asked_for));

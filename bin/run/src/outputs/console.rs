@@ -22,8 +22,8 @@ const MAX_IN_FULL: usize = 30;
 pub(super) fn console_of_style(console: &ConsoleOutput) -> Console {
     match console.progress {
         Some(ProgressStyle::Mono | ProgressStyle::Tap) => Console::monochrome(),
-        Some(ProgressStyle::Color) => Console::colored(console.color),
-        _ => Console::new(console.color),
+        Some(ProgressStyle::Color) => Console::colored(console.color.unwrap_or_default()),
+        _ => Console::new(console.color.unwrap_or_default()),
     }
 }
 

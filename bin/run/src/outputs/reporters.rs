@@ -7,13 +7,12 @@ use std::sync::Arc;
 use flotilla_history::KnownResults;
 use flotilla_messages::{Cases, EventKind, Reporter, RunEnd};
 use flotilla_os::{PathExt, ReadRoot};
-use flotilla_report::WptReport;
 use flotilla_report::record::Encoder;
 use flotilla_report::{
     CUTOFF, Commands, Completion, Conformance, Console, Context, Ending, Expectations, Explain,
     Flakiness, Github, Header, Json, Junit, Keep, Matrix, MatrixReporter, OldList, ProgressStyle,
     Regenerate, ReportError, ReportFile, ReportFiles, Rerun, Schedule, Scorer, SystemMemory, Tap,
-    Times, WithoutOutput,
+    Times, WithoutOutput, WptReport,
 };
 use flotilla_suites::expectations::may_be_plain_list;
 use flotilla_suites::{Products, Repeats, SETTINGS_FILE, proposed};
@@ -73,7 +72,7 @@ impl<'a> Reporters<'a> {
     /// Returns standard output, in colour if the request and the terminal allow it.
     fn console(&self) -> Console {
         match &self.outputs.console {
-            Some(console) => Console::new(console.color),
+            Some(console) => Console::new(console.color.unwrap_or_default()),
             None => Console::monochrome(),
         }
     }
@@ -99,11 +98,7 @@ impl<'a> Reporters<'a> {
         if !console.is_continued && !is_tap {
             self.add(
                 Stage::Live,
-                Header::new(
-                    self.console(),
-                    console.quiet == Some(true),
-                    is_brief(console),
-                ),
+                Header::new(self.console(), console.quiet, is_brief(console)),
             );
         }
         if console.explain {
@@ -140,7 +135,7 @@ impl<'a> Reporters<'a> {
     }
 
     fn cutoff(&self) -> usize {
-        self.outputs.slow_tests_cutoff.unwrap_or(CUTOFF)
+        self.outputs.reports.slow_tests_cutoff.unwrap_or(CUTOFF)
     }
 
     /// Adds the last lines. `rerun` tells how to run the failed tests again.
@@ -167,7 +162,7 @@ impl<'a> Reporters<'a> {
 
     /// Adds the scores, which also go to the files of `--conformance`.
     pub fn add_conformance(&mut self, scorer: Scorer) {
-        let paths = &self.outputs.files.conformance;
+        let paths = &self.outputs.reports.conformance;
         if paths.is_empty() && self.outputs.console.is_none() {
             return;
         }
@@ -178,7 +173,7 @@ impl<'a> Reporters<'a> {
         // As in `discard_old`, but only now it is known that there will be scores.
         files.iter().for_each(ReportFile::discard_old);
         let console = self.outputs.console.as_ref();
-        let has_tables = console.is_some_and(|console| console.quiet != Some(true));
+        let has_tables = console.is_some_and(|console| !console.quiet);
         let scores = Conformance::new(
             has_tables.then(|| self.console()),
             files,
@@ -194,7 +189,7 @@ impl<'a> Reporters<'a> {
         let Self {
             outputs, context, ..
         } = *self;
-        let paths = &outputs.files;
+        let paths = &outputs.reports;
         if let Some(step) = &outputs.github {
             self.add(
                 Stage::Log,
@@ -232,6 +227,7 @@ impl<'a> Reporters<'a> {
         }
         if let Some(file) = self.file(paths.junit.as_ref()) {
             let name = outputs
+                .reports
                 .junittestsuite
                 .as_deref()
                 .or(context.project.as_deref());
@@ -259,7 +255,7 @@ impl<'a> Reporters<'a> {
             let test_root = if subject.sandbox {
                 None
             } else {
-                subject.test_root.clone()
+                subject.suites.test_root.clone()
             };
             self.add(
                 Stage::Update,
@@ -270,7 +266,7 @@ impl<'a> Reporters<'a> {
 
     /// Adds the reporter of `--write-expectations`. With the `tree` that has read the list, it is updated; a replay has none.
     pub fn add_expectations(&mut self, tree: Option<(&Arc<Products>, &Subject)>) {
-        if let Some(path) = &self.outputs.files.write_expectations {
+        if let Some(path) = &self.outputs.reports.write_expectations {
             let reporter = self.expectations(path, tree);
             if let Some(reporter) = self.opened(reporter) {
                 self.add(Stage::Update, reporter);
@@ -291,7 +287,7 @@ impl<'a> Reporters<'a> {
             None => None,
         };
         let bytes = self.files.old_content(path)?;
-        let is_projects_list = self.outputs.files.is_projects_list;
+        let is_projects_list = self.outputs.reports.is_projects_list;
         let old = match index {
             Some(_) => OldList::Updated(bytes),
             None if is_projects_list && !bytes.is_empty() => {
@@ -315,7 +311,8 @@ impl<'a> Reporters<'a> {
         };
         let searched = Arc::clone(products);
         let find = Box::new(move |tests: &_| searched.listed_tests(index, tests));
-        let is_overridden = index.is_some_and(|index| index + 1 < subject.expectations.len());
+        let is_overridden =
+            index.is_some_and(|index| index + 1 < subject.suites.expectations.len());
         Ok(
             Expectations::new(file, old, find, Arc::<Products>::clone(products))
                 .overridden(is_overridden)
@@ -331,7 +328,7 @@ impl<'a> Reporters<'a> {
     }
 
     fn try_add_logs(&mut self, by_default: bool) -> Result<(), ReportError> {
-        let paths = &self.outputs.files;
+        let paths = &self.outputs.reports;
         let mut schedule = paths.log_test_schedule.clone();
         let mut memory = paths.log_system_memory.clone();
         if by_default && let Some(results) = &paths.json_report {
@@ -417,7 +414,7 @@ fn log_beside(results: &Path, name: &str) -> Option<PathBuf> {
 /// Returns the features that are only proposed, in the checkout of test262.
 pub fn proposed_features(root: &ReadRoot, subject: &Subject) -> Vec<String> {
     // Without this file, all unknown features count as newer ones.
-    let checkout = subject.test262.clone().unwrap_or_default();
+    let checkout = subject.suites.test262.clone().unwrap_or_default();
     let features = root.text(checkout.join("features.txt")).unwrap_or_default();
     proposed(&features)
 }
@@ -426,12 +423,19 @@ pub fn proposed_features(root: &ReadRoot, subject: &Subject) -> Vec<String> {
 pub fn report_files(request: &Request) -> ReportFiles {
     let subject = &request.subject;
     let mut inputs = [
-        &subject.expectations[..],
-        &subject.skip_list,
+        &subject.suites.expectations[..],
+        &subject.suites.skip_list,
         &[SETTINGS_FILE.into()],
     ]
     .concat();
-    inputs.extend(subject.shell.iter().chain(&subject.host).map(PathBuf::from));
+    inputs.extend(
+        subject
+            .builds
+            .shell
+            .iter()
+            .chain(&subject.suites.host)
+            .map(PathBuf::from),
+    );
     inputs.extend(
         request
             .selection
@@ -446,7 +450,7 @@ pub fn report_files(request: &Request) -> ReportFiles {
 /// Removes the results of an earlier run: if this one is killed, they would pass for its own. A file that cannot be used
 /// stays, and the run says why when it opens its reports.
 pub fn discard_old(request: &Request) {
-    let paths = &request.outputs.files;
+    let paths = &request.outputs.reports;
     let mut files = report_files(request);
     reserve_list(&request.outputs, &mut files);
     let page = paths
@@ -472,7 +476,7 @@ pub fn discard_old(request: &Request) {
 
 /// Keeps reports away from the list of `--write-expectations`, which people maintain.
 pub fn reserve_list(outputs: &Outputs, files: &mut ReportFiles) {
-    if let Some(list) = &outputs.files.write_expectations
+    if let Some(list) = &outputs.reports.write_expectations
         && list.is_file()
     {
         // A list that cannot be written is in no danger.
@@ -492,7 +496,7 @@ fn known_list(
     let Ok(written) = path.real_path() else {
         return Ok(None);
     };
-    for (index, given) in subject.expectations.iter().enumerate() {
+    for (index, given) in subject.suites.expectations.iter().enumerate() {
         if subject
             .root
             .join(given)
@@ -512,14 +516,14 @@ fn known_list(
 mod tests {
     use super::*;
     use crate::outputs::NoCases;
-    use crate::request::ReportPaths;
+    use crate::request::ReportOptions;
 
     /// Returns the number of logs that a run with these JSON results writes.
     fn logs(results: &Path, by_default: bool) -> usize {
         let outputs = Outputs {
-            files: ReportPaths {
+            reports: ReportOptions {
                 json_report: Some(results.to_owned()),
-                ..ReportPaths::default()
+                ..ReportOptions::default()
             },
             ..Outputs::default()
         };

@@ -120,12 +120,19 @@ impl RunFiles {
         } = request;
         let root = &subject.root;
         let mut named: Vec<PathBuf> = [
-            &subject.expectations[..],
-            &subject.skip_list,
-            &subject.gtest,
+            &subject.suites.expectations[..],
+            &subject.suites.skip_list,
+            &subject.suites.gtest,
         ]
         .concat();
-        named.extend(subject.shell.iter().chain(&subject.host).map(PathBuf::from));
+        named.extend(
+            subject
+                .builds
+                .shell
+                .iter()
+                .chain(&subject.suites.host)
+                .map(PathBuf::from),
+        );
         if !subject.no_config {
             named.push(SETTINGS_FILE.into());
             named.extend(
@@ -141,10 +148,11 @@ impl RunFiles {
         Self {
             inputs: named.iter().map(|path| root.join(path)).collect(),
             searched: subject
+                .suites
                 .test262
                 .iter()
                 .map(|checkout| checkout.join("test"))
-                .chain(subject.wpt.clone())
+                .chain(subject.suites.wpt.clone())
                 .collect(),
             test_root: test_root(subject),
             ..Self::default()

@@ -82,7 +82,7 @@ pub(super) fn explained(error: PlanError, request: &Request) -> PlanError {
 
 /// Whether `engine` stands for a name of `--shell` that PATH does not have.
 fn is_unfound_name(engine: &Path, subject: &Subject) -> bool {
-    let (Some(_), Some(shell)) = (&subject.shell_name, &subject.shell) else {
+    let (Some(_), Some(shell)) = (&subject.shell_name, &subject.builds.shell) else {
         return false;
     };
     System::HOST.program(Path::new(shell)) == engine && !engine.exists()

@@ -90,7 +90,7 @@ pub fn plan(request: &Request, intent: Intent) -> Result<Plan, PlanError> {
         .policy
         .total_timeout
         .and_then(|limit| Instant::now().checked_add(limit));
-    if let Some(list) = &request.outputs.files.write_expectations
+    if let Some(list) = &request.outputs.reports.write_expectations
         && intent == Intent::Run
         && names_tests(list, request)
     {
@@ -267,10 +267,10 @@ impl Plan {
             cases =
                 rerun::only_last(cases, last, whole, is_told).ok_or(OpenError::NothingFailed)?;
         }
-        if !request.outputs.files.conformance.is_empty() && self.products.scoring().is_none() {
+        if !request.outputs.reports.conformance.is_empty() && self.products.scoring().is_none() {
             return Err(PlanError::NoConformance);
         }
-        if !request.outputs.files.conformance.is_empty() && self.products.has_several_scorings() {
+        if !request.outputs.reports.conformance.is_empty() && self.products.has_several_scorings() {
             return Err(PlanError::SeveralScores);
         }
         self.products.check_engines()?;
@@ -352,7 +352,7 @@ fn open(
             .shuffled(seed.unwrap_or_else(|| setup::random_seed().unsigned_abs() % SHUFFLE_SEEDS));
     }
     if request.outputs.introduces_tests() {
-        left_out::before_run(&products, selectors);
+        left_out::before_run(&products, selectors, &request.typed);
     }
     Ok(Arc::new(products))
 }

@@ -5,9 +5,7 @@ use std::sync::Arc;
 
 use flotilla_messages::history_key;
 use flotilla_report::record::{RecordStore, RunRef};
-use flotilla_suites::{
-    ChangedFiles, FilterFacts, Layout, Options, TestFilter, TestProperty, Wanted,
-};
+use flotilla_suites::{ChangedFiles, FilterFacts, Options, TestFilter, TestProperty, Wanted};
 
 use super::error::PlanError;
 use super::git::Git;
@@ -51,7 +49,7 @@ pub(super) fn recall_in(setup: &TreeSetup, request: &Request) -> Result<Arc<Reca
             None => last_run(setup, request)?,
         });
     }
-    if selection.flaky_from_history && request.subject.layout() == Layout::Node {
+    if request.invocation.node.flaky_from_history {
         recalled.flaky = flaky_names(setup, request)?;
     }
     Ok(Arc::new(recalled))

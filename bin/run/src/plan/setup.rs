@@ -2,17 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use flotilla_os::ReadRoot;
 use flotilla_suites::{
-    Description, Layout, Listings, NodeContext, NodeOptions, Options, Products, Repeats,
-    SelectOptions, Shell, SuiteOptions, Test262Options, Tree, V8Options, Warming,
+    Description, Listings, NodeContext, Options, Products, Repeats, Shell, Tree, Warming,
 };
 
 use super::commands::command_runner;
 use super::error::PlanError;
 use crate::history;
-use crate::request::{BUILTIN, Order, ReportPaths, Request, SANITIZER_OPTIONS, Warm};
+use crate::request::{BUILTIN, Environment, Order, Request, SANITIZER_OPTIONS};
 use crate::tree::builds::{self, Choice};
 use crate::tree::{environment, preparation};
 
@@ -69,7 +69,7 @@ impl TreeSetup {
         let mut setup = Self::new(request)?;
         let options = &mut setup.options;
         options.command_prefix = preparation::command_prefix(invocation, &subject.root)?;
-        if let Some(dir) = &invocation.sancov_dir {
+        if let Some(dir) = &invocation.v8.sancov_dir {
             options.v8.sancov_dir = Some(preparation::coverage_dir(dir)?);
         }
         options.lists = intent == Intent::List;
@@ -139,116 +139,60 @@ fn options(request: &Request, root: &ReadRoot) -> Options {
     let builds = &subject.builds;
     Options {
         root: root.clone(),
-        suites: SuiteOptions {
-            test_root: subject.test_root.clone(),
-            test262: subject.test262.clone(),
-            wpt: subject.wpt.clone(),
-            gtest: subject.gtest.clone(),
-            shell_dir: subject.shell_dir.clone(),
-            host: subject.host.clone(),
-            expectations: subject.expectations.clone(),
-            skip_list: subject.skip_list.clone(),
+        suites: subject.suites.clone(),
+        select: selection.options.clone(),
+        v8: invocation.v8.clone(),
+        node: invocation.node.clone(),
+        node_context: NodeContext {
+            by_module: !request.outputs.reports.conformance.is_empty(),
+            temp_dir: invocation.temp_dir.clone(),
+            known_flaky: Vec::new(),
         },
+        test262: invocation.test262.clone(),
+        warm: warming(request),
         outdir: builds.outdir.clone().unwrap_or_else(|| "out".into()),
         arch: builds.arch.clone(),
         mode: builds.mode.clone(),
-        v8: V8Options {
-            novfp3: builds.novfp3,
-            dont_skip_slow_simulator_tests: selection.slow_simulator_tests,
-            framework: invocation.framework,
-            no_harness: invocation.no_harness,
-            isolates: invocation.isolates,
-            gc_stress: invocation.gc_stress,
-            random_gc_stress: invocation.random_gc_stress,
-            ..V8Options::made_with(&builds.made_with)
-        },
-        shell: match subject.shell.as_deref() {
+        shell: match builds.shell.as_deref() {
             None => Shell::FromTree,
             Some(BUILTIN) => Shell::Builtin,
             Some(path) => Shell::Path(path.into()),
         },
-
         may_be_part: selection.may_be_part,
-        select: SelectOptions {
-            variants: selection.variants.clone(),
-            slow_tests: Some(selection.slow_tests),
-            pass_fail_tests: Some(selection.pass_fail_tests),
-            run_skipped: selection.run_skipped,
-            missing: None,
-        },
-        expects_passes: request.policy.expects_passes,
-        test262: Test262Options {
-            features: selection.features.clone(),
-            one_mode: selection.one_mode,
-            ..Test262Options::default()
-        },
-
         extra_flags: invocation.extra_flags.clone(),
         random_seed: invocation.random_seed.unwrap_or_else(random_seed).into(),
         timeout: invocation.timeout,
-        warm: invocation
-            .warm
-            .map(|warm| warming(warm, &request.outputs.files)),
-        node: node_options(request),
-        node_context: NodeContext {
-            by_module: !request.outputs.files.conformance.is_empty(),
-            temp_dir: invocation.temp_dir.clone(),
-            known_flaky: Vec::new(),
-        },
-
+        expects_passes: request.policy.expects_passes,
         no_sorting: request.policy.order == Order::Listed,
         cache: request.cache_directory().map(PathBuf::from),
         here: environment.here.clone(),
-        variables: variables(request).into(),
+        variables: Arc::new(text_variables(environment)),
         ..Options::default()
     }
 }
 
-fn warming(warm: Warm, files: &ReportPaths) -> Warming {
-    let checked = warm.checked_percent.unwrap_or(CHECKED_PERCENT) / 100.0;
-    let mut warming = Warming::new(warm.tests, checked);
-    if files.write_expectations.is_some() {
+fn warming(request: &Request) -> Option<Warming> {
+    let options = &request.invocation.test262;
+    let checked = options.warm_check.unwrap_or(CHECKED_PERCENT) / 100.0;
+    let mut warming = Warming::new(options.warm?, checked);
+    let reports = &request.outputs.reports;
+    if reports.write_expectations.is_some() {
         warming.published_by = Some("--write-expectations");
-    } else if !files.conformance.is_empty() {
+    } else if !reports.conformance.is_empty() {
         warming.published_by = Some("--conformance");
     }
-    warming
+    Some(warming)
 }
 
-/// Returns the options for a checkout of Node.js. Other trees get their defaults.
-fn node_options(request: &Request) -> NodeOptions {
-    let Request {
-        subject,
-        selection,
-        invocation,
-        ..
-    } = request;
-    if subject.layout() != Layout::Node {
-        return NodeOptions::default();
-    }
-    NodeOptions {
-        node_args: invocation.node_args.clone(),
-        special_command: invocation.special_command.clone(),
-        expect_fail: invocation.expect_fail,
-        worker: invocation.worker,
-        check_deopts: invocation.check_deopts,
-        abort_on_timeout: invocation.abort_on_timeout,
-        isolate_network: invocation.isolate_network,
-        build_type: subject.builds.build_type.clone(),
-        skip_tests: selection.skip_tests.clone(),
-        flaky_tests: selection.flaky_tests,
-        flaky_from_history: selection.flaky_from_history,
-    }
-}
-
-fn variables(request: &Request) -> BTreeMap<String, String> {
-    let mut options = BTreeMap::new();
+/// Returns the variables that suites look at: the options of sanitizers, LANG, and ASAN for older versions of Node.js.
+fn text_variables(environment: &Environment) -> BTreeMap<String, String> {
+    let mut variables = BTreeMap::new();
     for name in SANITIZER_OPTIONS.into_iter().chain(["LANG", "ASAN"]) {
-        if let Some(value) = request.environment.text(name) {
-            options.insert(name.to_owned(), value.to_owned());
+        if let Some(value) = environment.variable(name).and_then(|value| value.to_str()) {
+            variables.insert(name.to_owned(), value.to_owned());
         }
     }
-    options
+    variables
 }
 
 /// Returns a seed for a whole run, never 0. The standard library's hasher is seeded by the system.

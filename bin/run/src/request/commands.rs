@@ -6,11 +6,12 @@ use std::num::NonZeroU64;
 use std::path::Path;
 
 use flotilla_messages::{System, shell_words};
+use flotilla_options::{Values, keys, option_words, shortened, words_of};
 use flotilla_report::Rerun;
 use flotilla_report::record::{RequestForm, RunRef};
+use flotilla_suites::{SelectOptions, SuiteOptions};
 
-use super::option_list::{OptionList, option_words};
-use super::{Invocation, MAX_FAILURES, Machines, NetworkUse, Request, Selection, Subject};
+use super::{Builds, Invocation, MAX_FAILURES, Request};
 
 /// The maximum length of the TESTS that a command repeats, in bytes. Without them, it also runs tests that failed in
 /// earlier runs.
@@ -38,24 +39,19 @@ impl Request {
     pub fn rerun_command(&self) -> Rerun {
         let here = self.environment.here.as_deref();
         let mut start = vec![self.typed_program()];
-        start.extend(self.selection.options_of_names().words(here));
+        start.extend(self.selection.words_of_names());
         start.extend(self.root_words(self.subject.is_root_named));
         start.extend(self.deciding_words(here));
-        let mut machines = self.given(|request| &request.machines, Machines::options);
-        if self.machines.network == NetworkUse::Off {
-            // These cannot be given together with --no-network.
-            machines.remove(&[
-                "peer",
-                "ssh",
-                "slurm",
-                "launch",
-                "listen",
-                "join-id",
-                "join-secret-file",
-                "remote",
-            ]);
+        let machines = self.given(|request| Values::of(&request.machines));
+        start.extend(
+            machines
+                .only(|option| !self.machines.no_network || option.field != "peer")
+                .words(here),
+        );
+        // Like --peer, these cannot be given together with --no-network.
+        if !self.machines.no_network {
+            start.extend(Values::of(&self.machines.executors).words(here));
         }
-        start.extend(machines.words(here));
         // The history has the excused tests as failures, so the command would stay red without their excuse.
         if let Some(baseline) = self
             .policy
@@ -95,23 +91,21 @@ impl Request {
             words.push("--open".into());
         }
         // A directory that is a tree only by these options is not found without them.
-        let mut suites = self.given(|request| &request.subject, Subject::options);
-        suites.keep(&["test262", "wpt", "gtest"]);
-        let needs_root = self.subject.is_root_named || !suites.words(here).is_empty();
-        words.extend(self.root_words(needs_root));
-        words.extend(self.subject.options_of_sources().words(here));
-        let mut place = self.given(|request| &request.subject, Subject::options);
-        place.keep(&RECORD_PLACE);
-        words.extend(place.words(here));
+        let suites = self.given_among(&["test262", "wpt", "gtest"], here);
+        words.extend(self.root_words(self.subject.is_root_named || !suites.is_empty()));
+        words.extend(self.source_words());
+        words.extend(self.given_among(&RECORD_PLACE, here));
         words.extend(self.boundary_words(&["inputs"], here));
         self.command(&words)
     }
 
     /// Returns `--root` as a command in the current directory has it; nothing unless it `is_needed`.
     fn root_words(&self, is_needed: bool) -> Vec<OsString> {
-        let mut root = OptionList::default();
-        root.single("root", is_needed.then_some(&self.subject.root));
-        root.words(self.environment.here.as_deref())
+        if !is_needed {
+            return Vec::new();
+        }
+        let root = shortened(&self.subject.root, self.environment.here.as_deref());
+        option_words("root", Some(root.into()))
     }
 
     /// Returns the command that does something with tests, in the current directory. `last_words` say what.
@@ -137,14 +131,15 @@ impl Request {
     /// Returns the variables that give settings on which results depend. A command needs them, since they may have been
     /// set for this one process only.
     pub fn deciding_variables(&self) -> BTreeMap<String, String> {
-        let lists = [
-            self.subject.options(),
-            self.selection.options(),
-            self.invocation.options(),
+        let keys = [
+            keys::<Builds>(),
+            keys::<SuiteOptions>(),
+            keys::<SelectOptions>(),
+            keys::<Invocation>(),
+            SHORTHANDS.map(String::from).into(),
         ];
         let mut variables = BTreeMap::new();
-        let names = lists.iter().flat_map(OptionList::names);
-        for option in names.chain(SHORTHANDS) {
+        for option in keys.concat() {
             let name = format!(
                 "{SETTINGS_PREFIX}{}",
                 option.to_uppercase().replace('-', "_")
@@ -158,58 +153,69 @@ impl Request {
 
     /// Returns what the record keeps of the request. `tests` are TESTS with those of the list.
     pub fn form(&self, tests: &[String]) -> RequestForm {
-        let mut subject = self.subject.options_of_sources().values();
-        subject.extend(
-            self.given(|request| &request.subject, Subject::options)
-                .values(),
-        );
+        let [given, selection, invocation] = self.deciding_values().map(Values::by_key);
+        let mut subject = self.subject.sources();
+        subject.extend(given);
         RequestForm {
             subject,
             tests: tests.to_vec(),
             exclude: self.selection.exclude.clone(),
             filters: self.selection.filters.clone(),
             reruns: self.selection.rerun_failed.is_some(),
-            selection: self
-                .given(|request| &request.selection, Selection::options)
-                .values(),
-            invocation: self
-                .given(|request| &request.invocation, Invocation::options)
-                .values(),
+            selection,
+            invocation,
         }
+    }
+
+    /// Returns the options of the subject, the selection and the invocation that the settings do not give anyway.
+    fn deciding_values(&self) -> [Values; 3] {
+        [
+            self.given(|request| request.subject.values()),
+            self.given(|request| Values::of(&request.selection.options)),
+            self.given(|request| Values::of(&request.invocation)),
+        ]
     }
 
     /// Returns the options that decide the result of a named test, apart from the root.
     fn deciding_words(&self, here: Option<&Path>) -> Vec<OsString> {
-        let lists = [
-            self.subject.options_of_sources(),
-            self.given(|request| &request.subject, Subject::options),
-            self.given(|request| &request.selection, Selection::options),
-            self.given(|request| &request.invocation, Invocation::options),
-        ];
-        lists.iter().flat_map(|list| list.words(here)).collect()
+        let mut words = self.source_words();
+        for values in self.deciding_values() {
+            words.extend(values.words(here));
+        }
+        words
+    }
+
+    fn source_words(&self) -> Vec<OsString> {
+        let sources = self.subject.sources();
+        sources
+            .iter()
+            .flat_map(|(key, value)| words_of(key, value, None))
+            .collect()
     }
 
     /// Returns these options of other machines if they also decide what the sandbox contains.
-    fn boundary_words(&self, options: &[&str], here: Option<&Path>) -> Vec<OsString> {
+    fn boundary_words(&self, keys: &[&str], here: Option<&Path>) -> Vec<OsString> {
         if !self.subject.sandbox {
             return Vec::new();
         }
-        let mut machines = self.given(|request| &request.machines, Machines::options);
-        machines.keep(options);
-        machines.words(here)
+        self.given_among(keys, here)
     }
 
-    /// Returns those options of a group that the settings do not give anyway.
-    fn given<G: Default>(
-        &self,
-        group: fn(&Self) -> &G,
-        options: fn(&G) -> OptionList,
-    ) -> OptionList {
-        let configured = match &self.configured {
-            Some(configured) => options(group(configured)),
-            None => options(&G::default()),
-        };
-        options(group(self)).beyond(&configured)
+    /// Returns those of these options of the subject and the machines that the settings do not give anyway.
+    fn given_among(&self, keys: &[&str], here: Option<&Path>) -> Vec<OsString> {
+        let given =
+            self.given(|request| request.subject.values().and(Values::of(&request.machines)));
+        given
+            .only(|option| keys.contains(&option.key().as_str()))
+            .words(here)
+    }
+
+    /// Returns those of the `values` of this request that the settings do not give anyway.
+    fn given(&self, values: fn(&Self) -> Values) -> Values {
+        match &self.configured {
+            Some(configured) => values(self).beyond(&values(configured)),
+            None => values(self),
+        }
     }
 
     fn typed_program(&self) -> OsString {
@@ -253,14 +259,12 @@ pub fn looks_like_run(word: &OsStr) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-    use std::num::NonZeroU32;
     use std::sync::Arc;
 
-    use flotilla_suites::Framework;
+    use serde_json::json;
 
     use super::*;
-    use crate::request::{Environment, Policy, Warm};
+    use crate::request::{Environment, Policy, Selection};
 
     fn with_tests(tests: Vec<String>) -> Request {
         Request {
@@ -274,50 +278,26 @@ mod tests {
 
     /// Regression: after a failure under `--valgrind`, the command lacked that option, and passed.
     #[test]
-    fn each_field_of_the_invocation_changes_the_command_for_a_rerun() {
-        let changes: [fn(&mut Invocation); 21] = [
-            |changed| changed.extra_flags = vec!["--a".into()],
-            |changed| changed.command_prefix = Some("nice".into()),
-            |changed| changed.valgrind = true,
-            |changed| changed.sancov_dir = Some("/a".into()),
-            |changed| changed.random_seed = Some(1),
-            |changed| changed.timeout = Some(1),
-            |changed| changed.max_output = Some(1),
-            |changed| changed.framework = Framework::NumFuzzer,
-            |changed| changed.no_harness = true,
-            |changed| changed.isolates = true,
-            |changed| changed.gc_stress = true,
-            |changed| changed.random_gc_stress = true,
-            |changed| {
-                changed.warm = Some(Warm {
-                    tests: NonZeroU32::MIN,
-                    checked_percent: None,
-                });
-            },
-            |changed| changed.node_args = vec!["--a".into()],
-            |changed| changed.special_command = Some("a@b".into()),
-            |changed| changed.worker = true,
-            |changed| changed.expect_fail = true,
-            |changed| changed.check_deopts = true,
-            |changed| changed.abort_on_timeout = true,
-            |changed| changed.isolate_network = true,
-            |changed| changed.temp_dir = Some("/a".into()),
-        ];
-        let fields = format!("{:?}", Invocation::default()).matches(": ").count();
-        assert_eq!(changes.len(), fields, "each field needs a change");
-
-        let mut commands = BTreeSet::from([Request::default().rerun_command().command]);
-        for change in changes {
-            let mut invocation = Invocation::default();
-            change(&mut invocation);
+    fn each_option_of_the_invocation_is_in_the_command_for_a_rerun() {
+        for key in keys::<Invocation>() {
+            let values = [
+                json!(true),
+                json!(1),
+                json!(["a"]),
+                json!("skip"),
+                json!("num_fuzzer"),
+            ];
+            let invocation = values
+                .into_iter()
+                .find_map(|value| serde_json::from_value(json!({ &key: value })).ok());
             let request = Request {
-                invocation,
+                invocation: invocation.unwrap(),
                 ..Request::default()
             };
+            let command = request.rerun_command().command;
             assert!(
-                commands.insert(request.rerun_command().command),
-                "{:?}",
-                request.invocation
+                command.starts_with(&format!("runner --{key} ")),
+                "{command}"
             );
         }
     }

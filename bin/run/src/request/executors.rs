@@ -109,7 +109,7 @@ table! {
 }
 
 /// How the action cache is used.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum, Deserialize, Serialize)]
 #[cfg_attr(feature = "schemas", derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum CacheMode {
@@ -120,17 +120,6 @@ pub enum CacheMode {
     Read,
     /// Do not run a test that has passed with the same inputs, and keep results.
     On,
-}
-
-impl CacheMode {
-    /// Returns the value of `--remote-cache`.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Off => "off",
-            Self::Read => "read",
-            Self::On => "on",
-        }
-    }
 }
 
 /// A text that was parsed when it was read, so that an error has its place.

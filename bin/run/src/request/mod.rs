@@ -11,7 +11,7 @@
 //! | [`Machines`] | where | | for a rerun | |
 //! | [`Outputs`] | who hears of it | | | |
 //!
-//! A field has the name of its option. `None` stands for a default that only the tree or the machine knows.
+//! A field has the name of its option, and most fields are the option's only declaration. `None` stands for a default that only the tree or the machine knows.
 
 mod commands;
 mod earlier;
@@ -19,7 +19,6 @@ mod environment;
 mod executors;
 mod invocation;
 mod machines;
-mod option_list;
 mod outputs;
 mod policy;
 mod sandbox_view;
@@ -37,10 +36,9 @@ pub use self::commands::looks_like_run;
 pub use self::earlier::{IdParts, LastRun, Recalled, TestList, TestListError};
 pub use self::environment::{Environment, OwnProgram, ProgramError, SANITIZER_OPTIONS, expanded};
 pub use self::executors::{CacheMode, Checked, LaunchTable, RemoteTable, RemoteUrl};
-pub use self::invocation::{Invocation, Warm};
-pub use self::machines::{Machines, NetworkUse};
-pub use self::option_list::option_words;
-pub use self::outputs::{ConsoleOutput, Outputs, ReportPaths};
+pub use self::invocation::Invocation;
+pub use self::machines::{ExecutorOptions, Machines};
+pub use self::outputs::{ConsoleOutput, Outputs, ReportOptions};
 pub use self::policy::{BaselinePolicy, CutOff, MAX_FAILURES, Order, Policy};
 pub use self::sandbox_view::SandboxView;
 pub use self::selection::Selection;
@@ -61,6 +59,8 @@ pub struct Request {
     pub machines: Machines,
     /// Who hears of the results.
     pub outputs: Outputs,
+    /// The keys of the options that the command line has, so that the run can name those that no suite uses.
+    pub typed: Vec<String>,
     /// The process that asks.
     pub environment: Environment,
     /// What the files of settings and the environment ask for without any option. A command to paste reads these again,
@@ -85,20 +85,24 @@ impl Request {
     pub fn named_paths(&self) -> Vec<PathBuf> {
         let subject = &self.subject;
         let mut paths = [
-            &subject.expectations[..],
-            &subject.skip_list,
-            &subject.gtest,
+            &subject.suites.expectations[..],
+            &subject.suites.skip_list,
+            &subject.suites.gtest,
             &self.machines.inputs,
         ]
         .concat();
         let dirs = [
-            &subject.test_root,
-            &subject.shell_dir,
-            &subject.test262,
-            &subject.wpt,
+            &subject.suites.test_root,
+            &subject.suites.shell_dir,
+            &subject.suites.test262,
+            &subject.suites.wpt,
         ];
         paths.extend(dirs.into_iter().flatten().cloned());
-        let engine = subject.shell.iter().filter(|shell| *shell != BUILTIN);
+        let engine = subject
+            .builds
+            .shell
+            .iter()
+            .filter(|shell| *shell != BUILTIN);
         paths.extend(engine.map(PathBuf::from));
         if let Some(outdir) = &subject.builds.outdir {
             match outdir.to_str() {

@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use flotilla_options::paths::{OnePath, PathList};
+use flotilla_options::{heading, option_group};
 use flotilla_report::terminal::Color;
 use flotilla_report::{GithubStep, ProgressStyle, ShowOutput};
 
@@ -10,14 +12,8 @@ use flotilla_report::{GithubStep, ProgressStyle, ShowOutput};
 pub struct Outputs {
     /// What is printed; `None` for nothing, not even errors. The record has those.
     pub console: Option<ConsoleOutput>,
-    /// The files of reports.
-    pub files: ReportPaths,
-    /// The number of slowest tests in `--time` and the JSON report.
-    pub slow_tests_cutoff: Option<usize>,
-    /// The name of the suite in the JUnit report.
-    pub junittestsuite: Option<String>,
-    /// The name of the run's configuration in a matrix.
-    pub label: Option<String>,
+    /// The reports.
+    pub reports: ReportOptions,
     /// Whether the HTML report is opened in a browser.
     pub opens_html: bool,
     /// Whether expected files are updated from what their tests print.
@@ -34,66 +30,154 @@ pub struct Outputs {
     pub keeps_reports: bool,
 }
 
-/// What a run prints.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct ConsoleOutput {
-    /// The style of progress; `None` for the one that suits the terminal.
-    pub progress: Option<ProgressStyle>,
-    /// Whether only failures and the summary are printed; `None` if the tree's own runner would do that.
-    pub quiet: Option<bool>,
-    /// Whose output is shown.
-    pub show_output: Option<ShowOutput>,
-    /// When text is coloured.
-    pub color: Color,
-    /// Whether the keys and the settings of the terminal are left alone.
-    pub no_input_handler: bool,
-    /// Whether the place of each test is explained.
-    pub explain: bool,
-    /// Whether the slowest tests are named at the end.
-    pub time: bool,
-    /// Whether each command is printed.
-    pub verbose: bool,
-    /// Whether the output of tests is passed on as it arrives.
-    pub no_capture: bool,
-    /// Whether the header counts the tests by their expected outcomes.
-    pub report: bool,
-    /// Whether the header names the rules that match no test.
-    pub warn_unused: bool,
-    /// Whether an earlier run has printed the header and the warnings about these tests already.
-    pub is_continued: bool,
+option_group! {
+    /// What a run prints.
+    #[command(next_help_heading = heading::OUTPUT)]
+    pub struct ConsoleOutput {
+        /// How to show progress [default: bar on a terminal, else plain].
+        #[arg(short, long, value_name = "STYLE")]
+        pub progress: Option<ProgressStyle>,
+
+        /// Print no header and, unless --progress is given, no progress: only failures and the summary.
+        #[arg(short, long, overrides_with = "no_quiet")]
+        pub quiet: bool [clears "no-quiet"],
+
+        /// Print the usual output, even if an environment variable is set that makes the runner of V8 15.6 quiet.
+        #[arg(long)]
+        pub no_quiet: bool [clears "quiet"],
+
+        /// Which tests' whole output to show. Without this option, at most ten failures are shown, each with the part of
+        /// its output that adds something.
+        #[arg(long, value_name = "failed|all|passed|none")]
+        pub show_output: Option<ShowOutput>,
+
+        /// When to colour output [default: auto].
+        #[arg(long, value_name = "auto|always|never")]
+        pub color: Option<Color>,
+
+        /// Do not read keys during the run, and leave the terminal's settings alone.
+        #[arg(skip)]
+        pub no_input_handler: bool [key_only],
+
+        /// Print where each test runs, why, and where the time goes, as 'runner why' does later.
+        /// Without --progress, the style is plain.
+        #[arg(long)]
+        pub explain: bool,
+
+        /// Print the slowest tests at the end.
+        #[arg(long)]
+        pub time: bool,
+
+        /// Print each command before it runs.
+        #[arg(short, long)]
+        pub verbose: bool [typed_only],
+
+        /// Run one test at a time, on this machine, and print its output as it arrives. Verdicts do not change.
+        #[arg(long, alias = "nocapture", conflicts_with_all = ["network", "peer", "local_jobs"])]
+        pub no_capture: bool [typed_only],
+
+        /// Before the run, print how many tests are expected to pass, fail and so on. With --list, run nothing.
+        #[arg(long)]
+        pub report: bool [typed_only],
+
+        /// Before the run, print status file rules that match no test. With --list, run nothing.
+        #[arg(long)]
+        pub warn_unused: bool [typed_only],
+
+        /// Whether an earlier run has printed the header and the warnings about these tests already.
+        #[arg(skip)] #[serde(skip)]
+        pub is_continued: bool [none],
+    }
 }
 
-/// The files of reports, as the user has named them.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct ReportPaths {
-    /// The results in V8's format.
-    pub json_report: Option<PathBuf>,
-    /// The results as JUnit XML.
-    pub junit: Option<PathBuf>,
-    /// The results as TAP.
-    pub logfile: Option<PathBuf>,
-    /// The page.
-    pub html: Option<PathBuf>,
-    /// The event log; `-` is standard output.
-    pub events: Option<PathBuf>,
-    /// The scores of test262 or of Node's tests.
-    pub conformance: Vec<PathBuf>,
-    /// The list of the tests that did not pass.
-    pub write_expectations: Option<PathBuf>,
-    /// Whether the user has not named that list, because it is the project's own.
-    pub is_projects_list: bool,
-    /// The directory for the files that are put together for tests.
-    pub keep_compiled: Option<PathBuf>,
-    /// The log with a line for each verdict.
-    pub ci_test_completion: Option<PathBuf>,
-    /// The outcomes of all attempts, in Chromium's format.
-    pub flakiness_results: Option<PathBuf>,
-    /// The results of the Web Platform Tests, in the format of wpt.fyi.
-    pub wptreport: Option<PathBuf>,
-    /// The log of the starts and ends of attempts.
-    pub log_test_schedule: Option<PathBuf>,
-    /// The log of the system's memory.
-    pub log_system_memory: Option<PathBuf>,
+option_group! {
+    /// The reports that a run writes. Paths are as the user has named them.
+    #[command(next_help_heading = heading::REPORTS)]
+    pub struct ReportOptions {
+        /// Write an HTML report to this file. It is self-contained and works offline.
+        #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "list_format", "cat", "debugger"])]
+        #[serde(with = "OnePath")]
+        pub html: Option<PathBuf> [typed_only],
+
+        /// Write the events of the run to this file as they happen, one JSON object per line.
+        /// With -, they go to standard output, and everything else to standard error.
+        #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "list_format", "cat", "debugger"])]
+        #[serde(with = "OnePath")]
+        pub events: Option<PathBuf> [typed_only],
+
+        /// Write results to this file as JSON, in V8's format.
+        #[arg(long, visible_alias = "json-test-results", value_name = "FILE")]
+        #[serde(alias = "json-test-results", with = "OnePath")]
+        pub json_report: Option<PathBuf> [below_root],
+
+        /// Write a JUnit XML report to this file.
+        #[arg(long, visible_alias = "junitout", value_name = "FILE")]
+        #[serde(alias = "junitout", with = "OnePath")]
+        pub junit: Option<PathBuf> [below_root],
+
+        /// Name of the test suite in the JUnit report [default: that of your project's directory, else v8tests].
+        #[arg(long, value_name = "NAME")]
+        pub junittestsuite: Option<String>,
+
+        /// Write results to this file as TAP, while the tests run.
+        #[arg(long, value_name = "FILE")]
+        #[serde(with = "OnePath")]
+        pub logfile: Option<PathBuf> [below_root],
+
+        /// What 'runner runs merge' calls this run's configuration in a matrix [default: its platform and its build].
+        #[arg(long, value_name = "LABEL")]
+        pub label: Option<String>,
+
+        /// Number of slowest tests in --time and --json-report [default: 100].
+        #[arg(long, value_name = "N")]
+        pub slow_tests_cutoff: Option<usize>,
+
+        /// Append a line for each verdict to this file.
+        #[arg(long, value_name = "FILE")]
+        #[serde(with = "OnePath")]
+        pub ci_test_completion: Option<PathBuf> [typed_only],
+
+        /// Write the outcome of every attempt to this file, as JSON in Chromium's format 3.
+        #[arg(long, value_name = "FILE")]
+        #[serde(with = "OnePath")]
+        pub flakiness_results: Option<PathBuf> [typed_only],
+
+        /// Write the results of the Web Platform Tests to this file, as JSON in the format of wpt.fyi.
+        #[arg(long, value_name = "FILE")]
+        #[serde(with = "OnePath")]
+        pub wptreport: Option<PathBuf> [typed_only],
+
+        /// Write the start and end time of every attempt to this file [default: test_schedule.log beside the file of
+        /// --json-report, if the tree's own runner writes one].
+        #[arg(long, value_name = "FILE")]
+        #[serde(with = "OnePath")]
+        pub log_test_schedule: Option<PathBuf> [typed_only],
+
+        /// Write the system's memory usage to this file every two seconds [default: memory_stats.log beside the file
+        /// of --json-report, if the tree's own runner writes one].
+        #[arg(long, value_name = "FILE")]
+        #[serde(with = "OnePath")]
+        pub log_system_memory: Option<PathBuf> [typed_only],
+
+        /// Keep the file that the engine runs for each test, with the harness in front of it, in this directory.
+        #[arg(long, value_name = "DIR", help_heading = heading::TEST262)]
+        #[serde(with = "OnePath")]
+        pub keep_compiled: Option<PathBuf> [typed_only],
+
+        /// Write how many tests pass in each directory, feature and edition, or each module of Node.js, to this file: a
+        /// page (.html), a badge (.svg), JSON (.json), or else Markdown. Can be repeated.
+        #[arg(long, value_name = "FILE", help_heading = heading::TEST262)]
+        #[serde(with = "PathList")]
+        pub conformance: Vec<PathBuf> [typed_only],
+
+        /// The list of the tests that did not pass (`--write-expectations`).
+        #[arg(skip)] #[serde(skip)]
+        pub write_expectations: Option<PathBuf> [none],
+
+        /// Whether the user has not named that list, because it is the project's own.
+        #[arg(skip)] #[serde(skip)]
+        pub is_projects_list: bool [none],
+    }
 }
 
 impl Outputs {

@@ -19,6 +19,8 @@ pub struct SandboxView {
     pub reports: Vec<OsString>,
     /// The private cache of this checkout.
     pub cache: OsString,
+    /// The directory that shows the open files and the memory of processes.
+    pub processes: OsString,
     /// The user's symlinks on the way to these paths, each with its target.
     pub links: Vec<(OsString, OsString)>,
     /// The path and the text of the user's `runner.toml`, without the tables that may contain credentials.
@@ -35,7 +37,7 @@ impl SandboxView {
 
     /// Returns what `runner` can reach, but tests cannot.
     pub fn private_paths(&self) -> Vec<PathBuf> {
-        let mut paths = vec!["/proc".into(), self.cache.clone().into()];
+        let mut paths = vec![self.processes.clone().into(), self.cache.clone().into()];
         let reports = self
             .reports
             .iter()

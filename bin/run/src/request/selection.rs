@@ -2,16 +2,18 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use flotilla_messages::System;
+use flotilla_options::{Values, option_words};
 use flotilla_report::Context;
 use flotilla_report::record::RunRef;
-use flotilla_suites::{Filter, FlakyTests, Shard};
+use flotilla_suites::{SelectOptions, Shard};
 
 use super::earlier::Recalled;
-use super::option_list::OptionList;
+use super::invocation::Invocation;
 
 /// Which tests run.
 #[derive(Clone, Debug, Default)]
@@ -32,28 +34,8 @@ pub struct Selection {
     pub shard: Option<Shard>,
     /// Whether only tests run that failed before: in this recorded run, or else when they last ran.
     pub rerun_failed: Option<Option<RunRef>>,
-    /// Variants and their aliases, separated by commas.
-    pub variants: Option<String>,
-    /// What happens with tests marked SLOW.
-    pub slow_tests: Filter,
-    /// What happens with tests that may pass or fail.
-    pub pass_fail_tests: Filter,
-    /// What happens with Node's tests that are marked FLAKY.
-    pub flaky_tests: Option<FlakyTests>,
-    /// Whether tests count as marked FLAKY if the history shows them so.
-    pub flaky_from_history: bool,
-    /// Whether skipped tests run too.
-    pub run_skipped: bool,
-    /// Whether tests run that are skipped on simulators because they are slow there.
-    pub slow_simulator_tests: bool,
-    /// Features of test262 that tests must or must not have.
-    pub features: Vec<String>,
-    /// Whether a test of test262 that has two modes runs only in the sloppy one.
-    pub one_mode: bool,
-    /// Texts, separated by commas, that the paths of Node's tests must not contain.
-    pub skip_tests: Option<String>,
-    /// Whether the run may pass although suites of a group are not built. By default it may if TESTS are for any suite.
-    pub allows_missing: Option<bool>,
+    /// The variants, and the kinds of tests that run.
+    pub options: SelectOptions,
     /// What the history, git and the file of `test_list` have said. Without this, each plan asks them anew, and a run
     /// may have changed their answers.
     pub recalled: Option<Arc<Recalled>>,
@@ -76,52 +58,19 @@ impl Selection {
         !self.exclude.is_empty() || !self.filters.is_empty()
     }
 
-    /// Returns the texts of `--skip-tests`.
-    pub fn skipped_texts(&self) -> Vec<String> {
-        let parts = self.skip_tests.iter().flat_map(|list| list.split(','));
-        parts
-            .filter(|part| !part.is_empty())
-            .map(String::from)
-            .collect()
-    }
-
     /// Describes what chooses the tests, apart from the shard: `mjsunit webkit --variants=stress`, or `all tests`. The
     /// order of the command line does not matter. `tests` are the selectors of TESTS and of the list.
-    pub fn describe(&self, tests: &[String]) -> String {
-        let exclude: Vec<String> = self
-            .exclude
-            .iter()
-            .map(|text| Self::selector(text))
-            .collect();
-        let mut words = BTreeSet::new();
-        for (option, values) in [
-            ("--exclude", &exclude[..]),
-            ("--filter", &self.filters),
-            ("--features", &self.features),
-            ("--skip-tests", &self.skipped_texts()),
-            ("--variants", self.variants.as_slice()),
-            (
-                "--slow-tests",
-                chosen(self.slow_tests).map(String::from).as_slice(),
-            ),
-            (
-                "--pass-fail-tests",
-                chosen(self.pass_fail_tests).map(String::from).as_slice(),
-            ),
-        ] {
-            words.extend(values.iter().map(|value| format!("{option}={value}")));
+    pub fn describe(&self, tests: &[String], invocation: &Invocation) -> String {
+        let options = Values::of(&self.options).and(Values::of(invocation));
+        let mut words = BTreeSet::from_iter(options.only(|option| option.rule.selects).labels());
+        for text in &self.exclude {
+            words.insert(format!("--exclude={}", Self::selector(text)));
+        }
+        for text in &self.filters {
+            words.insert(format!("--filter={text}"));
         }
         if self.rerun_failed.is_some() {
             words.insert("--rerun-failed".into());
-        }
-        if self.one_mode {
-            words.insert("--one-mode".into());
-        }
-        if self.run_skipped {
-            words.insert("--run-skipped".into());
-        }
-        if self.flaky_tests == Some(FlakyTests::Skip) {
-            words.insert("--flaky-tests=skip".into());
         }
 
         let mut tests: BTreeSet<String> = tests.iter().cloned().collect();
@@ -133,69 +82,16 @@ impl Selection {
     }
 
     /// Returns the options that name tests or leave them out, apart from TESTS, the shard and `--rerun-failed`.
-    pub(super) fn options_of_names(&self) -> OptionList {
-        let mut list = OptionList::default();
-        list.single("test-list", self.test_list.as_ref());
-        list.appending("exclude", &self.exclude);
-        list.appending("filter", &self.filters);
-        list
-    }
-
-    /// Returns the options that decide in which forms a named test runs, if at all.
-    pub(super) fn options(&self) -> OptionList {
-        let Self {
-            tests: _,
-            may_be_part: _,
-            subcommands: _,
-            test_list: _,
-            exclude: _,
-            filters: _,
-            shard: _,
-            rerun_failed: _,
-            variants,
-            slow_tests,
-            pass_fail_tests,
-            flaky_tests,
-            flaky_from_history,
-            run_skipped,
-            slow_simulator_tests,
-            features,
-            one_mode,
-            skip_tests,
-            allows_missing,
-            recalled: _,
-        } = self;
-        let mut list = OptionList::default();
-        list.appending("features", features);
-        list.switch("one-mode", *one_mode);
-        list.single("skip-tests", skip_tests.as_ref());
-        list.single("variants", variants.as_ref());
-        // The defaults are listed too, since an option may have brought them back.
-        list.single("slow-tests", Some(slow_tests.as_str()));
-        list.single("pass-fail-tests", Some(pass_fail_tests.as_str()));
-        list.single("flaky-tests", flaky_tests.map(flaky_tests_word));
-        list.switch("flaky-from-history", *flaky_from_history);
-        list.switch("run-skipped", *run_skipped);
-        list.switch("dont-skip-slow-simulator-tests", *slow_simulator_tests);
-        let missing = allows_missing.map(|allows| if allows { "skip" } else { "fail" });
-        list.single("missing", missing);
-        list
-    }
-}
-
-/// Returns the word for a filter that is not the default.
-fn chosen(filter: Filter) -> Option<&'static str> {
-    if filter == Filter::DontCare {
-        return None;
-    }
-    Some(filter.as_str())
-}
-
-fn flaky_tests_word(mode: FlakyTests) -> &'static str {
-    match mode {
-        FlakyTests::Run => "run",
-        FlakyTests::Skip => "skip",
-        FlakyTests::DontCare => "dontcare",
-        FlakyTests::KeepRetrying => "keep_retrying",
+    pub(super) fn words_of_names(&self) -> Vec<OsString> {
+        let mut words = Vec::new();
+        if let Some(list) = &self.test_list {
+            words.extend(option_words("test-list", Some(list.into())));
+        }
+        for (key, texts) in [("exclude", &self.exclude), ("filter", &self.filters)] {
+            for text in texts {
+                words.extend(option_words(key, Some(text.into())));
+            }
+        }
+        words
     }
 }

@@ -228,7 +228,7 @@ impl Execution<'_> {
             },
             // The expected file of a test that should fail may be out of date.
             keep_passing_output: shown.shows.passed || outputs.updates_expected,
-            memory: outputs.files.json_report.is_some(),
+            memory: outputs.reports.json_report.is_some(),
             writes_expected: outputs.updates_expected,
             max_heavy: max_heavy.try_into().unwrap_or(u16::MAX),
             trials: self.plan.products.trials(),
@@ -321,7 +321,7 @@ impl Execution<'_> {
 
 /// Whether serial tests get network namespaces. If they were asked for and cannot be had, a warning says so.
 fn isolates_serial(request: &Request, program: &Path) -> bool {
-    if !request.invocation.isolate_network {
+    if !request.invocation.node.isolate_network {
         return false;
     }
     let reason = if request.subject.sandbox {

@@ -29,17 +29,17 @@ pub(super) fn outputs_in_tree(request: &Request, products: &Products) -> Outputs
         return outputs;
     };
     let mut variables = products.trees().flat_map(Tree::quiet_variables);
-    if console.quiet.is_none()
+    if !console.no_quiet
         && let Some(name) = variables.find(|name| is_on(name, request))
     {
-        console.quiet = Some(true);
+        console.quiet = true;
         if !console.is_continued {
             notice!(
                 "runner: {name} is set, so --quiet is on, as in V8's runner; --no-quiet turns it off"
             );
         }
     }
-    if console.quiet == Some(true) {
+    if console.quiet {
         console.progress.get_or_insert(ProgressStyle::None);
     }
     outputs
@@ -65,7 +65,7 @@ pub(super) fn report_context(
         environment,
         ..
     } = request;
-    let writes_list = request.outputs.files.write_expectations.is_some();
+    let writes_list = request.outputs.reports.write_expectations.is_some();
     let (shows, reported) = shown(console, plan.products.repeats(), writes_list);
     // People read this command, so it has the short form where that works: `shell` may be the name of a suite.
     let shell = if has_suite(&left_out::test_root(subject), "shell") {
@@ -84,7 +84,7 @@ pub(super) fn report_context(
                 .to_string(),
         );
     }
-    let kept = request.outputs.files.keep_compiled.as_ref();
+    let kept = request.outputs.reports.keep_compiled.as_ref();
     Context {
         root: plan.root.clone(),
         is_sandboxed: subject.sandbox,
@@ -102,9 +102,9 @@ pub(super) fn report_context(
         again_env: request.deciding_variables(),
         updates_expected: request.outputs.updates_expected,
         test_command: request.test_command(&[]),
-        selection: selection.describe(&plan.selectors),
+        selection: selection.describe(&plan.selectors, &request.invocation),
         shard: selection.shard.map_or((0, 1), Shard::id_and_count),
-        framework: request.invocation.framework.as_str(),
+        framework: request.invocation.v8.framework.as_str(),
         project,
     }
 }

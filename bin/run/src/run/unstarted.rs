@@ -52,8 +52,8 @@ pub(super) fn finish(
         ExitCode::Usage | ExitCode::Success
     );
     let has_files = !reporters.files.is_empty()
-        || outputs.files.events.is_some()
-        || outputs.files.html.is_some();
+        || outputs.reports.events.is_some()
+        || outputs.reports.html.is_some();
     let store = if has_no_news && !has_files {
         None
     } else {

@@ -10,7 +10,7 @@ use flotilla_messages::{Event, EventKind, ExitCode, Omission, Reporter, SkippedT
 use flotilla_os::ReadRoot;
 use flotilla_report::Console;
 use flotilla_report::format::{clause, counted};
-use flotilla_suites::{Products, Unmatched, default_test_root, guide};
+use flotilla_suites::{OnMissing, Products, Unmatched, default_test_root, guide};
 
 use crate::request::{Selection, Subject};
 
@@ -26,7 +26,7 @@ pub fn how_to_fetch_data(root: &ReadRoot, subject: &Subject) -> Vec<String> {
 /// Returns the directory of suites.
 pub fn test_root(subject: &Subject) -> PathBuf {
     let root = &subject.root;
-    match (&subject.test_root, &subject.test262) {
+    match (&subject.suites.test_root, &subject.suites.test262) {
         (Some(dir), _) => root.join(dir),
         (None, Some(checkout)) if guide(root).is_none() => checkout.join("test"),
         (None, _) => root.join(default_test_root(root)),
@@ -62,10 +62,10 @@ pub fn are_for_any_suite(tree: &Products, selectors: &[String]) -> bool {
     tree.name_part().is_some() || !selectors.is_empty() && selectors.iter().all(is_for_any)
 }
 
-/// Prints the tree's warnings, and the programs that are not built. If the selectors are for any suite, one line names the
-/// suites.
-pub fn before_run(tree: &Products, selectors: &[String]) {
-    for warning in tree.warnings() {
+/// Prints the `typed` options that no suite uses, the tree's warnings, and the programs that are not built. If the selectors
+/// are for any suite, one line names the suites.
+pub fn before_run(tree: &Products, selectors: &[String], typed: &[String]) {
+    for warning in [tree.unused_options(typed), tree.warnings()].concat() {
         notice!("runner: warning: {warning}");
     }
     for reason in &tree.gaps().refused {
@@ -119,7 +119,8 @@ pub fn omissions(tree: &Products, selection: &Selection, selectors: &[String]) -
     };
     let mut omissions = Vec::from_iter(tree.gaps().refused.iter().map(refused));
     let by_default = are_for_any_suite(tree, selectors);
-    if selection.allows_missing.unwrap_or(by_default) {
+    let missing = selection.options.missing;
+    if missing.map_or(by_default, |missing| missing == OnMissing::Skip) {
         return omissions;
     }
     let unbuilt: BTreeSet<String> = tree

@@ -8,12 +8,11 @@ use flotilla_judge::{Masks, identify};
 use flotilla_messages::{EventKind, Outcome, Output, StopReason, TestReport};
 use flotilla_os::ReadRoot;
 use flotilla_report::record::{RecordStore, RunRef};
-use flotilla_run::history;
 use flotilla_run::request::{BUILTIN, Order, Outputs, Policy, Selection};
 use flotilla_run::tree::engines::fixed_engines;
 use flotilla_run::tree::left_out;
-use flotilla_run::{Intent, Request, RunContext, Stop};
-use flotilla_suites::{Filter, FlakyTests, Repeats, SETTINGS_FILE};
+use flotilla_run::{Intent, Request, RunContext, Stop, history};
+use flotilla_suites::{Filter, FlakyTests, Repeats, SETTINGS_FILE, SelectOptions};
 
 use super::error::BisectError;
 use super::pinned::TestFiles;
@@ -40,12 +39,11 @@ pub struct Tester<'a> {
 impl<'a> Tester<'a> {
     /// Creates the tester of the user's request.
     pub fn new(request: Request, context: &'a RunContext) -> Self {
-        let selection = Selection {
-            run_skipped: true,
-            flaky_from_history: false,
-            flaky_tests: Some(FlakyTests::Run),
-            ..request.selection
-        };
+        let mut selection = request.selection;
+        selection.options.run_skipped = true;
+        let mut invocation = request.invocation;
+        invocation.node.flaky_from_history = false;
+        invocation.node.flaky_tests = Some(FlakyTests::Run);
         let policy = Policy {
             expects_passes: true,
             retries: Some(0),
@@ -67,6 +65,7 @@ impl<'a> Tester<'a> {
         Self {
             start: Request {
                 selection,
+                invocation,
                 policy,
                 outputs,
                 ..request
@@ -113,10 +112,14 @@ impl<'a> Tester<'a> {
         self.store = history_file.as_deref().map(RecordStore::beside);
 
         let mut settings = vec![PathBuf::from(SETTINGS_FILE)];
-        settings.extend_from_slice(&subject.expectations);
-        settings.extend_from_slice(&subject.skip_list);
-        settings.extend(subject.host.iter().map(PathBuf::from));
-        let shell = subject.shell.as_ref().filter(|shell| *shell != BUILTIN);
+        settings.extend_from_slice(&subject.suites.expectations);
+        settings.extend_from_slice(&subject.suites.skip_list);
+        settings.extend(subject.suites.host.iter().map(PathBuf::from));
+        let shell = subject
+            .builds
+            .shell
+            .as_ref()
+            .filter(|shell| *shell != BUILTIN);
         let entries = plan.cases.entries();
         Ok(TestFiles {
             root: ReadRoot::clone(&plan.root),
@@ -187,8 +190,11 @@ impl<'a> Tester<'a> {
             filters: Vec::new(),
             shard: None,
             rerun_failed: None,
-            slow_tests: Filter::DontCare,
-            pass_fail_tests: Filter::DontCare,
+            options: SelectOptions {
+                slow_tests: Some(Filter::DontCare),
+                pass_fail_tests: Some(Filter::DontCare),
+                ..selection.options
+            },
             recalled: Some(Arc::default()),
             ..selection
         }

@@ -11,41 +11,24 @@ use flotilla_report::{ReportError, ReportFile, ReportFiles, format};
 use flotilla_run::PlanError;
 use flotilla_run::outputs::{check_output_name, interrupted};
 use flotilla_run::plan::TreeSetup;
-use flotilla_run::request::Environment;
+use flotilla_run::request::{Builds, Environment};
 
 use crate::runner::args::Args;
-use crate::runner::args::settings::Settings;
-use crate::runner::args::tree::{BuildArgs, TreeArgs};
+use crate::runner::args::tree::TreeArgs;
 use crate::runner::commands::error::CommandError;
 use crate::runner::resolve::{Mode, Refusal, ResolveError, resolve, tell};
 
 // The options of a run that decide where its record is.
 #[derive(Debug, Default, clap::Args)]
-#[command(next_help_heading = heading::TREE)]
+#[command(next_help_heading = heading::TREE, mut_arg("shell", |arg| arg.hide(true)))]
 pub struct RecordPlace {
-    /// Root of the tree [default: this directory or the nearest one above that looks like a test tree].
-    #[arg(long, value_name = "DIR")]
-    root: Option<PathBuf>,
-    /// Do not read runner.toml.
-    #[arg(long)]
-    no_config: bool,
-    /// Apply [profile.NAME] in runner.toml.
-    #[arg(long, value_name = "NAME", conflicts_with = "no_config")]
-    profile: Option<String>,
+    #[command(flatten)]
+    tree: TreeArgs,
     /// Directory that contains the suites.
     #[arg(long, value_name = "DIR")]
     test_root: Option<PathBuf>,
-    /// Build directory. Each build has its own records.
-    #[arg(long, value_name = "DIR")]
-    outdir: Option<PathBuf>,
-    /// Architecture of the build.
-    #[arg(long, value_name = "ARCH")]
-    arch: Option<String>,
-    /// Mode of the build.
-    #[arg(short, long, value_name = "MODE")]
-    mode: Option<String>,
     #[command(flatten)]
-    builds: BuildArgs,
+    builds: Builds,
 }
 
 /// The recorded runs of a tree. The tree is looked for only when a recorded run is needed.
@@ -60,32 +43,12 @@ pub struct Records<'a> {
 impl<'a> Records<'a> {
     /// Prepares to find the records in this place.
     pub fn new(place: RecordPlace, environment: &'a Environment) -> Self {
-        let RecordPlace {
-            root,
-            no_config,
-            profile,
-            test_root,
-            outdir,
-            arch,
-            mode,
-            builds,
-        } = place;
-        let args = Args {
-            tree: TreeArgs {
-                root,
-                no_config,
-                profile,
-            },
-            settings: Settings {
-                test_root,
-                outdir,
-                arch,
-                mode,
-                ..Settings::default()
-            },
-            builds,
+        let mut args = Args {
+            tree: place.tree,
             ..Args::default()
         };
+        args.settings.suites.test_root = place.test_root;
+        args.settings.builds = place.builds;
         Self {
             args,
             environment,

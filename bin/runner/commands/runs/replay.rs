@@ -17,7 +17,7 @@ use flotilla_report::terminal::Color;
 use flotilla_report::{Context, Matrix, ProgressStyle, ReportFiles, Scorer, ShowOutput, run_title};
 use flotilla_run::PlanError;
 use flotilla_run::outputs::{Reporters, check_output_name, shown};
-use flotilla_run::request::{ConsoleOutput, Environment, Outputs, ReportPaths};
+use flotilla_run::request::{ConsoleOutput, Environment, Outputs, ReportOptions};
 use flotilla_run::tree::left_out;
 use flotilla_suites::Repeats;
 
@@ -181,7 +181,7 @@ fn reporters<'a>(
     let labels = Box::new(move |test| recorded.labels(test));
     if let Some(scorer) = Scorer::from_record(reader.info(), labels) {
         reporters.add_conformance(scorer);
-    } else if !outputs.files.conformance.is_empty() {
+    } else if !outputs.reports.conformance.is_empty() {
         return Err(PlanError::NoConformance.into());
     }
     if let Some(matrix) = Matrix::new(&reader.info().matrix) {
@@ -235,7 +235,7 @@ impl ReplayArgs {
         ConsoleOutput {
             progress: self.progress.or(default),
             show_output: self.show_output,
-            color: self.color.unwrap_or_default(),
+            color: self.color,
             explain: self.explain,
             time: self.time,
             verbose: self.verbose,
@@ -247,7 +247,7 @@ impl ReplayArgs {
     fn outputs(&self, context: &Context, environment: &Environment) -> Outputs {
         Outputs {
             console: Some(self.console()),
-            files: ReportPaths {
+            reports: ReportOptions {
                 json_report: self.json_report.clone(),
                 junit: self.junit.clone(),
                 logfile: self.logfile.clone(),
@@ -257,10 +257,10 @@ impl ReplayArgs {
                 flakiness_results: self.flakiness_results.clone(),
                 wptreport: self.wptreport.clone(),
                 log_test_schedule: self.log_test_schedule.clone(),
-                ..ReportPaths::default()
+                slow_tests_cutoff: self.slow_tests_cutoff,
+                junittestsuite: self.junittestsuite.clone(),
+                ..ReportOptions::default()
             },
-            slow_tests_cutoff: self.slow_tests_cutoff,
-            junittestsuite: self.junittestsuite.clone(),
             github: github_step(environment, self.no_github, self.progress, &context.root),
             ..Outputs::default()
         }

@@ -43,8 +43,8 @@ pub(crate) struct WhyCommand {
 }
 
 /// The options that `--help` shows. A run's other options are accepted, but hidden.
-const VISIBLE: &[&str] = option_ids!(WhyCommand: peers, json, run.tree.root, run.settings.outdir, run.settings.arch,
-    run.settings.mode, run.settings.shell, run.settings.variants, run.settings.expectations);
+const VISIBLE: &[&str] = option_ids!(WhyCommand: peers, json, run.tree.root, run.settings.builds.outdir, run.settings.builds.arch,
+    run.settings.builds.mode, run.settings.builds.shell, run.settings.select.variants, run.settings.suites.expectations);
 
 const AFTER_HELP: &str = "\
 TEST is one test, named as for a run: mjsunit/array-sort, 'mjsunit/array-sort (stress)' or its path. \

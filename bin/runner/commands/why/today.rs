@@ -9,15 +9,16 @@ use std::ffi::OsString;
 use std::io;
 use std::path::PathBuf;
 
+use flotilla_options::{keys, words_of};
 use flotilla_report::format::command_line;
-use flotilla_report::record::{OptionValues, RunReader, os_string};
+use flotilla_report::record::{OptionValues, RunReader};
 use flotilla_report::why::TreeAnswer;
 use flotilla_report::why::finding::AskedTest;
 use flotilla_run::plan::{PrintedNames, TreeSetup};
-use flotilla_run::request::{Environment, Selection, option_words};
+use flotilla_run::request::{Environment, Selection};
 use flotilla_run::tree::left_out;
 use flotilla_run::{Intent, PlanError, Request};
-use flotilla_suites::{Options, Products, Wanted};
+use flotilla_suites::{NodeOptions, Options, Products, Test262Options, V8Options, Wanted};
 use serde_json::Value;
 
 use crate::runner::args::Args;
@@ -27,47 +28,23 @@ use crate::runner::resolve::{Mode, resolve};
 /// The recorded options that choose variants or say where the build is, but change no outcome.
 const CHOOSING: [&str; 4] = ["variants", "outdir", "arch", "mode"];
 
-/// The recorded options that name no program, no file and no argument of a program.
-const HARMLESS: [&str; 39] = [
+/// The recorded options that name no program, no file and no argument of a program, besides the switches and numbers of
+/// the kinds of suites.
+const HARMLESS: [&str; 14] = [
     "no-config",
-    "asan",
-    "msan",
-    "tsan",
-    "ubsan-vptr",
-    "cfi-vptr",
-    "no-i18n",
-    "no-snap",
-    "dcheck-always-on",
-    "predictable",
-    "gcov-coverage",
-    "novfp3",
     "build-type",
     "features",
-    "one-mode",
     "skip-tests",
     "variants",
     "slow-tests",
     "pass-fail-tests",
     "flaky-tests",
-    "flaky-from-history",
     "run-skipped",
-    "dont-skip-slow-simulator-tests",
     "missing",
-    "warm",
-    "warm-check",
     "random-seed",
     "timeout",
     "max-output",
     "framework",
-    "no-harness",
-    "isolates",
-    "gc-stress",
-    "random-gc-stress",
-    "worker",
-    "expect-fail",
-    "check-deopts",
-    "abort-on-timeout",
-    "isolate-network",
 ];
 
 /// The tree, opened for the tests that a text selects.
@@ -92,15 +69,15 @@ impl TodaysTree {
         text: &str,
     ) -> Result<Self, CommandError> {
         let recorded = given.missing_from(&run.map(recorded_options).unwrap_or_default());
-        let attempt = |is_taken: &dyn Fn(&str) -> bool| -> Result<Self, CommandError> {
+        let attempt = |is_taken: &dyn Fn((&String, &Value)) -> bool| -> Result<Self, CommandError> {
             let (taken, dropped): (OptionValues, _) = recorded
                 .clone()
                 .into_iter()
-                .partition(|(name, _)| is_taken(name));
+                .partition(|(name, value)| is_taken((name, value)));
             let args = given.with_recorded(&taken).map_err(io::Error::from)?;
             // Looking for the records has printed the notes about the settings.
             let request = resolve(&args, &Mode::Inquiry, environment, &|_| ())?;
-            let may_run_commands = taken.keys().all(|name| is_harmless(name));
+            let may_run_commands = taken.iter().all(is_harmless);
             let (products, options) = open(&request, text, may_run_commands)?;
             Ok(Self {
                 products,
@@ -113,12 +90,12 @@ impl TodaysTree {
         // The first attempt takes all options of the run. If that is not safe, or the tree cannot be opened so (the engine
         // may be gone), the second takes the harmless ones, and the last none.
         if run.is_some_and(RunReader::is_own)
-            && !recorded.keys().all(|name| is_harmless(name))
+            && !recorded.iter().all(is_harmless)
             && let Ok(tree) = attempt(&|_| true)
         {
             return Ok(tree);
         }
-        if recorded.keys().any(|name| is_harmless(name))
+        if recorded.iter().any(is_harmless)
             && let Ok(tree) = attempt(&is_harmless)
         {
             return Ok(tree);
@@ -188,7 +165,7 @@ pub fn deciding_options(run: &RunReader) -> BTreeSet<String> {
     let mut options = BTreeSet::new();
     for (name, value) in recorded_options(run) {
         if !CHOOSING.contains(&name.as_str()) {
-            options.insert(command_line(words_of(&name, &value)));
+            options.insert(command_line(words_of(&name, &value, None)));
         }
     }
     options
@@ -205,28 +182,21 @@ fn recorded_options(run: &RunReader) -> OptionValues {
         .collect()
 }
 
-fn is_harmless(name: &str) -> bool {
-    HARMLESS.contains(&name)
+fn is_harmless((name, value): (&String, &Value)) -> bool {
+    let of_kinds = [
+        keys::<V8Options>(),
+        keys::<NodeOptions>(),
+        keys::<Test262Options>(),
+    ];
+    let is_plain = value.is_boolean() || value.is_number();
+    HARMLESS.contains(&name.as_str()) || is_plain && of_kinds.concat().contains(name)
 }
 
 fn words(options: &OptionValues) -> Vec<OsString> {
     options
         .iter()
-        .flat_map(|(name, value)| words_of(name, value))
+        .flat_map(|(name, value)| words_of(name, value, None))
         .collect()
-}
-
-/// Returns a recorded option as it would be typed.
-fn words_of(name: &str, value: &Value) -> Vec<OsString> {
-    match value {
-        Value::Bool(_) => option_words(name, None),
-        Value::String(text) => option_words(name, Some(os_string(text))),
-        Value::Array(values) => values
-            .iter()
-            .flat_map(|value| words_of(name, value))
-            .collect(),
-        other => option_words(name, Some(other.to_string().into())),
-    }
 }
 
 /// Opens the tree for the tests that a text selects, whichever tests the request would select.

@@ -1,0 +1,74 @@
+//! Finds the first unknown key or invalid value of a `runner.toml`, with its line and column.
+//!
+//! [`Settings`] cannot do that itself: serde buffers the keys of flattened groups, which loses their places, and it cannot
+//! reject unknown keys there.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use flotilla_options::{Declared, Declares, in_files};
+use serde::de::{DeserializeSeed, Error, IgnoredAny, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer};
+use toml::{Table, Value};
+
+use crate::options::hint_for;
+use crate::runner::args::settings::{ALIASES, Settings};
+
+/// A file or a profile, each of whose keys is known and has a valid value.
+pub struct ValidKeys;
+
+impl<'de> Deserialize<'de> for ValidKeys {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        from.deserialize_map(Self)
+    }
+}
+
+impl<'de> Visitor<'de> for ValidKeys {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a table")
+    }
+
+    fn visit_map<M: MapAccess<'de>>(self, mut map: M) -> Result<Self, M::Error> {
+        while let Some(key) = map.next_key::<Key>()? {
+            match key.0.as_str() {
+                "profile" => drop(map.next_value::<BTreeMap<String, Self>>()?),
+                // These are not flattened, so `Settings` has more exact places for their mistakes.
+                "launch" | "remote" => drop(map.next_value::<IgnoredAny>()?),
+                _ => map.next_value_seed(key)?,
+            }
+        }
+        Ok(self)
+    }
+}
+
+/// A known key. As a seed, it checks its value.
+#[derive(Deserialize)]
+#[serde(try_from = "String")]
+struct Key(String);
+
+impl TryFrom<String> for Key {
+    type Error = String;
+
+    fn try_from(key: String) -> Result<Self, String> {
+        let mut known = Vec::from_iter(in_files(Settings::OPTIONS).iter().map(Declared::key));
+        known.extend(ALIASES.map(|(alias, _)| alias.to_owned()));
+        known.push("profile".into());
+        if known.contains(&key) {
+            return Ok(Self(key));
+        }
+        Err(format!("unknown field `{key}`{}", hint_for(&key, &known)))
+    }
+}
+
+impl<'de> DeserializeSeed<'de> for Key {
+    type Value = ();
+
+    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<(), D::Error> {
+        let alone = Table::from_iter([(self.0, Value::deserialize(from)?)]);
+        let settings =
+            Settings::deserialize(alone).map_err(|error| Error::custom(error.message()))?;
+        settings.check().map_err(Error::custom)
+    }
+}
