@@ -139,13 +139,13 @@ fn unsafe_code_is_forbidden_in_all_crates_but_one() {
 }
 
 #[test]
-fn the_crate_that_runs_a_request_knows_no_option_and_no_loop_of_its_callers() {
+fn the_crate_that_runs_a_request_reads_no_settings_and_knows_no_loop_of_its_callers() {
     let manifest = fs::read_to_string(root().join("bin/run/Cargo.toml")).unwrap();
     let names: Vec<&str> = manifest
         .lines()
         .filter_map(|line| line.split(['.', ' ']).next())
         .collect();
-    assert!(names.contains(&"serde") && !names.contains(&"clap") && !names.contains(&"toml"));
+    assert!(names.contains(&"serde") && !names.contains(&"toml"));
     assert_eq!(
         uses(
             &["bin/run"],

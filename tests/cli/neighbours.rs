@@ -1,5 +1,7 @@
 //! A suite means the same in whatever company it is, and in any layout.
 
+use flotilla_options::keys;
+use flotilla_suites::{NodeOptions, Test262Options, V8Options};
 use serde_json::Value;
 use support::{Fixture, says};
 
@@ -90,7 +92,7 @@ fn every_layout_runs_its_own_suites_and_those_that_options_name() {
         ),
     ] {
         add_suites(&tree);
-        let ran = tree.subcommand(&["list", "--shell=builtin", "--test262=262", "--wpt=web"]);
+        let ran = tree.subcommand(&["list", "--test262=262", "--wpt=web"]);
         says(&ran, 0, &[own, "test262/language/a", "wpt/url/a.any"]);
     }
 }
@@ -136,4 +138,118 @@ fn a_condition_of_v8_is_an_error_in_a_plain_project() {
         5,
         &["test/own/suite.toml:5", "is_clang", names],
     );
+}
+
+/// Returns an option with a value that is not its default.
+fn typed(key: &str) -> Vec<String> {
+    let value = match key {
+        "framework" => "=num_fuzzer",
+        "sancov-dir" => "=/",
+        "flaky-tests" => "=skip",
+        "skip-tests" => "=test-a",
+        "node-args" | "build-type" => "=fips",
+        "special-command" => "=nice@",
+        "features" => "=+Temporal",
+        "warm-check" => return vec!["--warm".into(), "--warm-check=5".into()],
+        _ => "",
+    };
+    vec![format!("--{key}{value}")]
+}
+
+/// The options whose effect does not show in every listing. Each has tests of its own.
+const NOT_IN_LISTINGS: [&str; 8] = [
+    // These change how tests run.
+    "abort-on-timeout",
+    "isolate-network",
+    "warm",
+    "warm-check",
+    // These need a history, or marks and conditions in the suite's expectations.
+    "flaky-from-history",
+    "flaky-tests",
+    "build-type",
+    "dont-skip-slow-simulator-tests",
+];
+
+#[test]
+fn each_option_of_one_kind_of_suite_has_an_effect_or_is_rejected_or_reported() {
+    let v8 = Fixture::with(&[("a", "// Files: test/mjsunit/a.js")]);
+    let node = Fixture::node(&[
+        ("parallel/test-a.js", ""),
+        ("parallel/test-b.js", ""),
+        (
+            "parallel/parallel.status",
+            "prefix parallel\ntest-b: PASS,FLAKY\n[$type==fips]\ntest-a: SKIP\n",
+        ),
+    ]);
+    let plain = Fixture::empty();
+    let groups = [
+        keys::<V8Options>(),
+        keys::<NodeOptions>(),
+        keys::<Test262Options>(),
+    ];
+    let mut silent = Vec::new();
+    for (layout, tree, selection) in [
+        ("V8", &v8, "mjsunit"),
+        ("V8", &v8, "test262 --test262=262"),
+        ("Node", &node, "parallel"),
+        ("Node", &node, "test262 --test262=262"),
+        ("plain", &plain, "test262 --test262=262"),
+        ("plain", &plain, "wpt --wpt=web"),
+    ] {
+        add_suites(tree);
+        tree.file("262/features.txt", "Temporal\n");
+        let list = |further: Vec<String>| {
+            let mut words = vec!["list", "--json", "--random-seed=1"];
+            words.extend(selection.split(' '));
+            words.extend(further.iter().map(String::as_str));
+            tree.subcommand(&words)
+        };
+        let usual = list(Vec::new());
+        assert_eq!(usual.code(), Some(0), "{}", usual.all());
+        for key in groups.concat() {
+            let ran = list(typed(&key));
+            let has_effect = ran.code() != Some(0) || ran.stdout() != usual.stdout();
+            let warnings = [
+                format!("--{key} has no effect"),
+                format!("has a v8_build_config.json: {}", key.replace('-', "_")),
+            ];
+            let is_reported = warnings.iter().any(|text| ran.stderr().contains(text));
+            let is_foreign = groups[0].contains(&key) && layout != "V8"
+                || groups[1].contains(&key) && layout != "Node";
+            assert!(is_reported || !is_foreign, "{layout} {selection} --{key}");
+            assert!(
+                !(has_effect && is_reported),
+                "{layout} {selection} --{key}: {}",
+                ran.all()
+            );
+            if !has_effect && !is_reported && !NOT_IN_LISTINGS.contains(&key.as_str()) {
+                silent.push(format!("{layout} {selection} --{key}"));
+            }
+        }
+    }
+    assert_eq!(silent, [""; 0]);
+}
+
+#[test]
+fn a_setting_that_no_suite_uses_is_not_reported_and_has_no_history_of_its_own() {
+    let tree = Fixture::empty();
+    add_suites(&tree);
+    support::copy(&tree.path("own"), &tree.path("test/own"));
+    tree.file("runner.toml", "gc-stress = true\nworker = true\n");
+    let ran = tree.run(&["own"]);
+    assert!(!ran.all().contains("no effect"), "{}", ran.all());
+    let history = tree.subcommand(&["history", "--json"]);
+    says(&history, 0, &["own/plain"]);
+    assert!(!history.all().contains("--gc-stress"), "{}", history.all());
+}
+
+#[test]
+fn an_option_of_v8_is_suggested_only_in_its_checkouts() {
+    let suggests = |tree: &Fixture| {
+        let mut command = tree.command(&["--gc-stres-"]);
+        let output = command.current_dir(tree.path("")).output().unwrap();
+        String::from_utf8_lossy(&output.stderr).contains("'--gc-stress'")
+    };
+    assert!(suggests(&Fixture::new()));
+    assert!(!suggests(&Fixture::empty()));
 }

@@ -153,6 +153,6 @@ fn options_without_effect_say_so() {
     says(
         &Fixture::with(&[("a", "")]).run(&["--worker"]),
         0,
-        &["--worker has no effect: it is for a checkout of Node.js"],
+        &["--worker has no effect on the selected tests: it is for Node's own suites"],
     );
 }
