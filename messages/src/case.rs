@@ -518,6 +518,13 @@ pub struct ProcessSetup {
     pub supplied: Vec<(String, Supplied)>,
 }
 
+impl ProcessSetup {
+    /// Whether the test's command, pasted into a shell, would lack something that the test needs.
+    pub fn needs_runner(&self) -> bool {
+        self.fresh_dir || self.input.is_some() && self.streams != Streams::Terminal
+    }
+}
+
 /// What standard output and standard error of a test are connected to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Streams {

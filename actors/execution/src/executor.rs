@@ -16,8 +16,6 @@ use flotilla_messages::{
     TestName, Unrunnable,
 };
 
-use crate::pool::panic_text;
-
 /// An executor's number within one run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ExecutorId(pub u32);
@@ -403,4 +401,11 @@ impl Failed {
             changed: ChangedInputs::default(),
         }
     }
+}
+
+/// Returns the message of a panic.
+pub fn panic_text(panic: &(dyn std::any::Any + Send)) -> &str {
+    let text = panic.downcast_ref::<&str>().copied();
+    text.or_else(|| panic.downcast_ref::<String>().map(String::as_str))
+        .unwrap_or("no explanation")
 }

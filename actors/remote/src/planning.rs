@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use flotilla_execution::environment::guest_environment;
 use flotilla_execution::pool::{COMPILED_NAME, ClientPaths, read_tree_file};
+use flotilla_messages::TestCase;
 use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::recipe::harness_path;
-use flotilla_messages::{Supplied, TestCase};
 use flotilla_os::ReadRoot;
 
 use crate::action::{ActionSpec, RUNNER, TREE};
-use crate::wrapper::{MADE, Plan, ROOT, Report, Step, TEST_DIR, TMP};
+use crate::wrapper::{MADE, Plan, ROOT, Report, Step, TMP};
 
 /// The time limit of a probe.
 const PROBE_TIME: Duration = Duration::from_secs(60);
@@ -148,18 +148,9 @@ impl Planner {
     }
 
     fn step(&self, case: &TestCase) -> Step {
-        let process = case.process.as_deref().cloned().unwrap_or_default();
         let mut env = self.env(&case.env, &case.unset_env);
         if self.identifies_attempts {
             env.extend(case.identifying_env(0));
-        }
-        for (name, supplied) in process.supplied {
-            // Each action has a directory to itself, and a number that varies would defeat the action cache.
-            let value = match supplied {
-                Supplied::LeaseNumber | Supplied::SlotNumber => "0".into(),
-                Supplied::Directory => format!("{TMP}/{TEST_DIR}"),
-            };
-            env.insert(name, value);
         }
         let compiled = case.recipe.as_ref().map(|_| compiled(TMP));
         Step {
@@ -171,14 +162,7 @@ impl Planner {
             env,
             timeout: case.timeout,
             grace: case.term_grace,
-            abort: process.abort_on_timeout,
-            streams: process.streams,
-            input: process
-                .input
-                .map(|file| text(file.resolve(&self.tree)).into()),
-            fresh_dir: process.fresh_dir,
-            umask: process.umask,
-            address_space: process.address_space,
+            process: case.process.as_deref().cloned().unwrap_or_default(),
         }
     }
 

@@ -16,17 +16,15 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use flotilla_execution::executor::LeaseId;
-use flotilla_messages::Streams;
-use flotilla_messages::{Exit, LeftBehind, Output};
-use flotilla_os::PathExt;
-use flotilla_os::ReadRoot;
-use flotilla_os::process::preparation::{self, PrepareStep};
+use flotilla_execution::pool::{ScratchDir, Site, TestLaunch};
+use flotilla_messages::{Exit, LeftBehind, Output, ProcessSetup};
+use flotilla_os::process::preparation::PrepareStep;
 use flotilla_os::process::reaper::{self, ReaperGuard};
 use flotilla_os::process::{
-    Launch, Launcher, Limits, Orphans, RunId, StopSwitch, Wiring, Worker, keep_child_status,
-    scratch,
+    Launcher, Orphans, RunId, StopSwitch, Worker, keep_child_status, scratch,
 };
 use flotilla_os::terminal::TypedKeys;
+use flotilla_os::{PathExt, ReadRoot};
 use rustix::process::{Resource, Rlimit, setrlimit};
 use serde::{Deserialize, Serialize};
 
@@ -45,8 +43,6 @@ pub(crate) const ROOT: &str = "/@flotilla-root@";
 pub(crate) const TMP: &str = "/@flotilla-tmp@";
 /// The directory of the files that were made for the test: in the input root, and with their real paths in [`TMP`].
 pub(crate) const MADE: &str = "made";
-/// An empty directory in [`TMP`].
-pub(crate) const TEST_DIR: &str = "0";
 /// The output files of an action, sorted: the [`Report`], standard error and standard output. Empty streams are left out.
 pub(crate) const OUTPUTS: [&str; 3] = ["report", "stderr", "stdout"];
 /// The maximum size of a stream's file in bytes. Of a longer stream, the file has the first and the last half of that.
@@ -90,16 +86,7 @@ pub(crate) struct Step {
     pub timeout: Duration,
     /// The time from SIGTERM to SIGKILL after the timeout; `None`: SIGKILL at once.
     pub grace: Option<Duration>,
-    /// Whether the command gets SIGABRT instead of SIGTERM.
-    pub abort: bool,
-    pub streams: Streams,
-    /// The file that is its standard input, or is typed into its terminal.
-    pub input: Option<PathBuf>,
-    /// Whether the command runs in an empty directory.
-    pub fresh_dir: bool,
-    pub umask: Option<u32>,
-    /// The limit of the address space in bytes.
-    pub address_space: Option<u64>,
+    pub process: ProcessSetup,
 }
 
 /// How the last command of an action ended.
@@ -133,7 +120,7 @@ impl Report {
 }
 
 /// Runs the wrapper in the input root of an action; `words` follow [`OPTION`]. The program must also answer to
-/// [`preparation::OPTION`]. Fails only if no report can be written, and standard error then says why.
+/// [`preparation::OPTION`](flotilla_os::process::preparation::OPTION). Fails only if no report can be written, and standard error then says why.
 pub fn main(words: &[OsString]) -> ExitCode {
     let result = match words {
         [first, run] if first == REAPER => return reaper::main(&run.to_string_lossy()),
@@ -232,7 +219,6 @@ impl Wrapper {
     fn lay_out(&self, plan: &Plan, root: &str) -> io::Result<()> {
         let made = self.tmp.join(MADE);
         fs::create_dir(&made)?;
-        fs::create_dir(self.tmp.join(TEST_DIR))?;
         if fs::exists(MADE)? {
             for file in fs::read_dir(MADE)? {
                 let file = file?;
@@ -251,27 +237,6 @@ impl Wrapper {
     }
 
     fn run_step(&self, step: &Step, directory: &Path) -> io::Result<Output> {
-        let output_file = self.tmp.join("output");
-        let typed;
-        // The reaper needs /proc, which a worker may lack, so the test also dies with this thread.
-        let mut preparations = vec![PrepareStep::Supervised];
-        let mut input = step.input.as_deref();
-        let wiring = match step.streams {
-            Streams::Pipes => Wiring::Pipes,
-            Streams::OnePipe => Wiring::OnePipe,
-            Streams::Files => Wiring::Files(&output_file),
-            Streams::Terminal => {
-                typed = input.take().map(fs::read).transpose()?;
-                preparations.push(PrepareStep::Terminal);
-                Wiring::Terminal(typed.as_deref().unwrap_or_default())
-            }
-        };
-        let own_dir = self.tmp.join(TEST_DIR);
-        preparations.extend(step.umask.map(PrepareStep::Umask));
-        preparations.extend(step.address_space.map(PrepareStep::AddressSpace));
-        let argv = step.argv.iter().map(OsString::from).collect();
-        let argv = preparation::command(&self.program, &preparations, argv);
-
         let env = step
             .env
             .iter()
@@ -279,31 +244,26 @@ impl Wrapper {
             .collect();
         // Workers often ignore signals. A launcher that has entered its root keeps tests from inheriting that.
         let launcher = Launcher::new(ReadRoot::new(directory), env).enter_root()?;
-        let launch = Launch {
-            inspector: None,
-            argv: &argv,
-            env: &BTreeMap::new(),
-            unset: &[],
-            marker: &self.run.value(LEASE),
-            orphans: self.orphans.as_ref().map(|orphans| (orphans, LEASE)),
-            wiring,
-            input,
-            dir: step.fresh_dir.then_some(&own_dir),
+        let site = Site {
+            launcher: &launcher,
+            builtin: std::slice::from_ref(&self.program),
+            lease: LEASE,
+            marker: self.run.value(LEASE),
+            orphans: self.orphans.as_ref(),
+            // The reaper needs /proc, which a worker may lack, so the test also dies with this thread.
+            steps: vec![PrepareStep::Supervised],
         };
-        let limits = Limits {
-            timeout: step.timeout,
-            grace: step.grace,
-            abort: step.abort,
-            cap: STREAM_LIMIT,
-        };
+        let argv = step.argv.iter().map(OsString::from).collect();
+        let mut scratch_dir = ScratchDir::new(&self.tmp, 0);
+        let process = TestLaunch::new(site, argv, BTreeMap::new(), &step.process, &mut scratch_dir)
+            .map_err(io::Error::other)?;
+        let limits = process.limits(step.timeout, step.grace, STREAM_LIMIT);
         let never = StopSwitch::new()?;
         let ended = Worker::new()?
-            .run_plain(&launcher, launch, limits, &never)
+            .run_plain(&launcher, process.launch(), limits, &never)
             .map_err(io::Error::other)?;
         let mut output = ended.output;
-        if let Some(reason) = preparation::failure(&output) {
-            return Err(io::Error::other(reason));
-        }
+        process.check(&output).map_err(io::Error::other)?;
         // A test that has stopped itself was killed early, but would have used up its time.
         output.timed_out |= ended.suspended.is_some();
         Ok(output)

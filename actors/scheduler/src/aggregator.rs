@@ -10,8 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, Message, WrapFuture};
-use flotilla_execution::executor::LeaseResult;
-use flotilla_execution::pool::panic_text;
+use flotilla_execution::executor::{LeaseResult, panic_text};
 use flotilla_messages::confinement::denial;
 use flotilla_messages::{
     CaseId, Cases, Comparison, CrashRule, Event, EventKind, InfraError, Moment, Outcome, Place,

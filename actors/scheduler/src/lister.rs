@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use std::{io, thread};
 
 use actix::{Message, Recipient};
-use flotilla_execution::pool::panic_text;
+use flotilla_execution::executor::panic_text;
 use flotilla_messages::{Cases, Entry, Priority};
 
 /// Maximum number of tests in one message.

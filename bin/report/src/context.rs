@@ -5,9 +5,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
-use flotilla_messages::{
-    ProcessSetup, Streams, System, TestCase, TestName, TestReport, shell_words,
-};
+use flotilla_messages::{ProcessSetup, System, TestCase, TestName, TestReport, shell_words};
 use flotilla_os::ReadRoot;
 use flotilla_suites::Framework;
 
@@ -208,11 +206,11 @@ impl Context {
     /// Returns a test's command for pasting into a shell. If the test's file was put together and not kept, or if it
     /// needs an input, a service or a directory of its own, the command runs this test again, and nothing else.
     pub fn command(&self, case: &TestCase) -> Vec<u8> {
-        let is_prepared = |it: &ProcessSetup| {
-            it.fresh_dir || it.input.is_some() && it.streams != Streams::Terminal
-        };
-        let needs_runner =
-            case.service.is_some() || case.process.as_deref().is_some_and(is_prepared);
+        let needs_runner = case.service.is_some()
+            || case
+                .process
+                .as_deref()
+                .is_some_and(ProcessSetup::needs_runner);
         if !needs_runner && (case.recipe.is_none() || self.kept.is_some()) {
             return self.direct(case, &self.argv(case));
         }

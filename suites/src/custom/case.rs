@@ -222,15 +222,12 @@ impl CustomPrepared {
 
     /// Returns how the test's process differs from a plain one, if it does.
     fn process(&self) -> Option<Box<ProcessSetup>> {
-        let config = &self.suite.config;
         let process = ProcessSetup {
-            streams: config.judge.streams,
-            fresh_dir: config.fresh_dir,
             input: self
                 .suite
                 .test(self.key)
                 .and_then(|test| input(&self.suite, test)),
-            ..ProcessSetup::default()
+            ..self.suite.config.process.clone()
         };
         (process != ProcessSetup::default()).then(|| Box::new(process))
     }

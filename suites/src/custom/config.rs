@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
-use flotilla_messages::Service;
 use flotilla_messages::{
-    Compare, CompareBy, CrashRule, ExitRule, Patterns, Replacement, SkipRule, Stream, Streams,
+    Compare, CompareBy, CrashRule, ExitRule, Patterns, ProcessSetup, Replacement, Service,
+    SkipRule, Stream, Streams,
 };
 use toml::Spanned;
 
@@ -30,8 +30,8 @@ pub struct Config {
     pub command: Template,
     /// The path of the file that is a test's standard input.
     pub stdin: Option<Template>,
-    /// True if each test runs in an empty directory of its own.
-    pub fresh_dir: bool,
+    /// How the process of each test is set up, apart from its input.
+    pub process: ProcessSetup,
     /// The `[[override]]` tables.
     pub overrides: Vec<Override>,
     /// The directory of the tests, relative to the suite's directory.
@@ -365,7 +365,11 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
         kind,
         command,
         stdin,
-        fresh_dir: raw.fresh_dir,
+        process: ProcessSetup {
+            streams: judge.streams,
+            fresh_dir: raw.fresh_dir,
+            ..ProcessSetup::default()
+        },
         overrides,
         dir: raw.dir.map(Spanned::into_inner).unwrap_or_default(),
         flags: raw.flags,

@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::syntax::python::Problem;
 use flotilla_messages::{Arg, Program, Service, SetupCommand};
 use flotilla_os::PathExt;
 
@@ -18,6 +17,7 @@ use crate::kind::{
 };
 use crate::kit::error::ReadError;
 use crate::kit::place::Place;
+use crate::syntax::python::Problem;
 
 /// A suite that its own `suite.toml` describes.
 #[derive(Debug)]
@@ -140,7 +140,7 @@ impl CustomSuite {
         if self.service.is_none() && self.commands().any(|command| command.args.has(Hole::Port)) {
             return Err(Problem::new(place_of("{port}"), "there is no `service`"));
         }
-        if !config.fresh_dir {
+        if !config.process.fresh_dir {
             return Ok(());
         }
         for command in self.commands() {

@@ -243,15 +243,12 @@ fn plain_process(suite: &NodeSuite) -> ProcessSetup {
         ("NODE_TEST_DIR", Supplied::Directory),
     ];
     ProcessSetup {
-        input: None,
-        fresh_dir: false,
         streams: Streams::Files,
-        address_space: None,
-        no_core: false,
         umask: Some(0o022),
         abort_on_timeout: suite.checkout.run.options.node.abort_on_timeout,
         needs_network: suite.needs_network(),
         supplied: supplied.map(|(name, value)| (name.into(), value)).into(),
+        ..ProcessSetup::default()
     }
 }
 

@@ -4,13 +4,13 @@ use std::ffi::OsString;
 use std::io;
 use std::process::ExitStatus;
 
-use flotilla_messages::Streams;
-use flotilla_messages::TestCase;
+use flotilla_messages::{Streams, TestCase};
 use flotilla_os::interrupts::share_terminal;
 use flotilla_os::process::reaper::ReaperGuard;
 use flotilla_os::process::{Launch, Launcher, ProcessError, RunId, scratch};
 use flotilla_os::terminal::TypedKeys;
 
+use super::launch::{Site, TestLaunch};
 use super::scratch_dir::{ScratchDir, ScratchError};
 use crate::executor::LeaseId;
 
@@ -69,11 +69,13 @@ pub fn debug(
     let _guard = ReaperGuard::spawn(reaper, &run, None, TypedKeys::Left);
     let scratch = scratch::path(&run, None);
     let mut scratch_dir = ScratchDir::new(&scratch, 0);
-    let recipe = case.recipe.take();
-    let compiled = recipe
-        .map(|recipe| scratch_dir.put(&recipe, launcher.root()))
-        .transpose()?;
     case.prefix.splice(..0, debugger.iter().cloned());
+    // The debugger keeps the terminal, and needs more memory than the test may have.
+    if let Some(process) = &mut case.process {
+        process.streams = Streams::Pipes;
+        process.input = None;
+        process.address_space = None;
+    }
     let marker = run.value(LeaseId(0));
     if let Some(setup) = &case.setup {
         let argv = setup.argv(launcher.root(), builtin);
@@ -87,12 +89,16 @@ pub fn debug(
             return Err(DebuggingError::Setup(status));
         }
     }
-    let argv = case.argv(launcher.root(), builtin, compiled.as_deref());
-    let mut launch = Launch::plain(&argv, &case.env, &case.unset_env, &marker);
-    if case.process.as_ref().is_some_and(|it| it.fresh_dir) {
-        launch.dir = Some(scratch_dir.fresh()?);
-    }
-    let mut command = launcher.command(launch)?;
+    let site = Site {
+        launcher,
+        builtin,
+        lease: LeaseId(0),
+        marker,
+        orphans: None,
+        steps: Vec::new(),
+    };
+    let process = TestLaunch::of_case(site, &case, &mut scratch_dir)?;
+    let mut command = launcher.command(process.launch())?;
     share_terminal(&mut command);
     let mut child = command
         .spawn()

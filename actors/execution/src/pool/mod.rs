@@ -22,6 +22,7 @@ mod client_paths;
 mod control;
 mod debugging;
 mod evidence;
+mod launch;
 mod once_map;
 mod permits;
 mod prerequisites;
@@ -30,18 +31,17 @@ mod runner;
 mod scratch_dir;
 mod services;
 mod stacks;
-mod surroundings;
-mod warm;
 
 pub use self::baseline::BUILTIN_ENGINE;
 pub use self::client_paths::ClientPaths;
 pub use self::control::{Control, LeasedTest, QueuedTest, Review, Setup};
 pub use self::debugging::{DebuggingError, debug};
 pub use self::evidence::{ExpectedFileError, RunEvidence, expected_output};
+pub use self::launch::{Site, TestLaunch};
 pub use self::permits::{Permit, Permits};
 pub use self::prerequisites::{SetupError, trial_failure};
-pub use self::runner::{EventSink, ProcessRunner, panic_text};
-pub use self::scratch_dir::{NAME as COMPILED_NAME, read_tree_file};
+pub use self::runner::{EventSink, ProcessRunner};
+pub use self::scratch_dir::{NAME as COMPILED_NAME, ScratchDir, read_tree_file};
 
 /// An actor that hands the leases of a run to the threads of its pool, which answer the scheduler themselves.
 pub struct LocalPool {

@@ -1,6 +1,5 @@
 //! The actor on each thread of the pool.
 
-use std::any::Any;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -10,12 +9,12 @@ use flotilla_judge::RegexCache;
 use flotilla_messages::TestCase;
 use flotilla_os::process::Worker;
 
-use super::attempt::Attempt;
-use super::control::Control;
-use super::control::{LeasedTest, QueuedTest};
+use super::attempt::{Attempt, WarmSlot};
+use super::control::{Control, LeasedTest, QueuedTest};
 use super::scratch_dir::ScratchDir;
-use super::warm::WarmSlot;
-use crate::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, Failed, LeaseId, LeaseResult};
+use crate::executor::{
+    ExecutorEvent, ExecutorEventKind, ExecutorId, Failed, LeaseId, LeaseResult, panic_text,
+};
 
 /// Takes the events of a pool, on its threads: passes them to the scheduler, or to the pipe of a job process.
 pub type EventSink = Arc<dyn Fn(ExecutorEvent) + Send + Sync>;
@@ -178,11 +177,4 @@ impl ProcessRunner {
         };
         Ok(self.tools.insert(tools))
     }
-}
-
-/// Returns the message of a panic.
-pub fn panic_text(panic: &(dyn Any + Send)) -> &str {
-    let text = panic.downcast_ref::<&str>().copied();
-    text.or_else(|| panic.downcast_ref::<String>().map(String::as_str))
-        .unwrap_or("no explanation")
 }

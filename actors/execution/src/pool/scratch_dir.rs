@@ -11,7 +11,7 @@ use std::io::{self, Seek as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::recipe::{Assembled, harness_path};
-use flotilla_messages::{Recipe, RecipeError, System};
+use flotilla_messages::{Recipe, RecipeError, System, TestCase};
 use flotilla_os::ReadRoot;
 use flotilla_os::files::{is_same_file, symlink};
 use flotilla_os::process::scratch;
@@ -50,7 +50,7 @@ impl ScratchError {
 
 /// The directory of one thread.
 #[derive(Debug)]
-pub(super) struct ScratchDir {
+pub struct ScratchDir {
     /// The pool's directory.
     scratch: PathBuf,
     dir: PathBuf,
@@ -79,7 +79,7 @@ struct ReusedFile(Option<(File, u64)>);
 impl ScratchDir {
     /// Creates the state for the thread of this slot of a pool with the directory `scratch`. Nothing is created on
     /// disk before it is needed.
-    pub(super) fn new(scratch: &Path, slot: usize) -> Self {
+    pub fn new(scratch: &Path, slot: usize) -> Self {
         let dir = scratch.join(format!("compiled-{slot}"));
         let file = ReusedFile::default();
         let harness = ReusedFile::default();
@@ -138,6 +138,16 @@ impl ScratchDir {
         {
             scratch::remove(dir);
         }
+    }
+
+    /// Puts the file of a test together, if it has a recipe, and returns its path.
+    pub(super) fn compile(
+        &mut self,
+        case: &TestCase,
+        root: &ReadRoot,
+    ) -> Result<Option<PathBuf>, ScratchError> {
+        let recipe = case.recipe.as_ref();
+        recipe.map(|recipe| self.put(recipe, root)).transpose()
     }
 
     /// Puts the file of a recipe together, and the file that is read before it, replacing the previous ones. The path

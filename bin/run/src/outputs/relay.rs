@@ -7,7 +7,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 use std::time::{Duration, SystemTime};
 
-use flotilla_execution::pool::panic_text;
+use flotilla_execution::executor::panic_text;
 use flotilla_messages::{Event, EventKind, Reporter, RunEnd, RunStats, RunStatus};
 
 /// When a reporter learns that the run has ended. The stages come in this order.

@@ -11,7 +11,7 @@ use flotilla_messages::warm::{WarmError, end_problem};
 use flotilla_messages::{Outcome, Output, Recipe, TestCase, WarmRun, Warmth};
 use flotilla_os::process::{Launch, Limits, Resident};
 
-use super::attempt::Attempt;
+use super::Attempt;
 use crate::executor::{Judged, LeaseResult};
 
 /// A test that takes longer in a warm engine, or prints more, runs in a process of its own. With the test's own time
@@ -27,7 +27,7 @@ const LAST_TEST_PATIENCE: Duration = Duration::from_millis(200);
 
 /// What a slot knows about its warm engine.
 #[derive(Default)]
-pub(super) struct WarmSlot {
+pub struct WarmSlot {
     /// The tests that the engine has run since it started.
     tests: Vec<Recipe>,
     /// Why the results of an engine are doubtful. The next result of the slot takes this along.

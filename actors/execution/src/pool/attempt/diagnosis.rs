@@ -1,0 +1,202 @@
+//! Further runs after a test has its outcome: the smoke test of its engine, the baseline, and a debugger for stacks.
+
+use std::error::Error;
+
+use flotilla_judge::has_native_stack;
+use flotilla_messages::port::work::JudgedRun;
+use flotilla_messages::{Comparison, Judgement, Output, Stacks, Streams, TestCase};
+use flotilla_os::process::{Launch, Limits, Worker};
+
+use super::process::{checked, until_judged};
+use super::{Attempt, SETUP_OUTPUT};
+use crate::pool::baseline::{self, Rerun};
+use crate::pool::evidence::{RunEvidence, expected_output};
+use crate::pool::launch::TestLaunch;
+use crate::pool::scratch_dir::ScratchError;
+
+/// The signals with which a program crashes. Others come from outside, so a stack would say nothing.
+const CRASH_SIGNALS: [&str; 7] = [
+    "SIGSEGV", "SIGBUS", "SIGILL", "SIGFPE", "SIGTRAP", "SIGABRT", "SIGSYS",
+];
+
+/// Runs the test of an attempt again, under the conditions of its first run.
+pub(super) struct Diagnoser<'r, 'a> {
+    attempt: &'r mut Attempt<'a>,
+    /// Whether the first run had a network namespace.
+    isolated: bool,
+}
+
+impl<'r, 'a> Diagnoser<'r, 'a> {
+    pub(super) fn new(attempt: &'r mut Attempt<'a>, isolated: bool) -> Self {
+        Self { attempt, isolated }
+    }
+
+    /// Runs the trials of a test's engine, if they are due, with the test's own `launch` and `limits`. If one fails, the
+    /// outcome says nothing about the test: the result is false, and the run ends.
+    pub(super) fn confirm_engine(
+        &mut self,
+        case: &TestCase,
+        launch: Launch<'_>,
+        limits: Limits,
+    ) -> bool {
+        let trials = &self.attempt.control.trials;
+        trials.confirm(case, |trial: &TestCase| {
+            let ran = self.run_trial(trial, launch, limits);
+            ran.map_err(|error| self.attempt.for_client(error.to_string()).into())
+        })
+    }
+
+    fn run_trial(
+        &mut self,
+        trial: &TestCase,
+        launch: Launch<'_>,
+        limits: Limits,
+    ) -> Result<Option<Output>, Box<dyn Error>> {
+        let attempt = &mut *self.attempt;
+        let setup = attempt.setup();
+        let root = setup.launcher.root();
+        let compiled = attempt.scratch_dir.compile(trial, root)?;
+        let argv = trial.argv(root, &setup.builtin, compiled.as_deref());
+        let launch = Launch {
+            argv: &argv,
+            ..launch
+        };
+        let limits = Limits {
+            timeout: trial.timeout,
+            cap: SETUP_OUTPUT,
+            ..limits
+        };
+        // With --no-capture, the error of a trial would seem to be the test's.
+        attempt.worker.set_viewed(false);
+        let ran = attempt.run_process(trial, None, launch, limits);
+        attempt.worker.set_viewed(true);
+        Ok(ran?.map(|(output, _)| output))
+    }
+
+    /// Runs a test that has passed on the baseline as well, if there is one and that is due.
+    pub(super) fn try_baseline(&mut self, case: &TestCase) {
+        let setup = self.attempt.setup();
+        let budget = &self.attempt.control.baseline_trials;
+        if let Some(baseline) = &setup.exec.baseline
+            && let Some(trial) =
+                baseline::try_on(baseline, budget, setup.launcher.root(), case, self)
+        {
+            (self.attempt.baseline_tried)(trial);
+        }
+    }
+
+    /// Adds the comparison with the baseline and the stacks to the output of an unexpected failure. `stacks` are those
+    /// of a hang.
+    pub(super) fn explain_failure(
+        &mut self,
+        evidence: &RunEvidence<'_>,
+        output: &mut Output,
+        judgement: &Judgement,
+        mut stacks: Option<Stacks>,
+    ) {
+        let case = evidence.case;
+        let mut is_excusable = false;
+        if let Some(baseline) = &self.attempt.setup().exec.baseline {
+            let mut run = evidence.complete(output.clone(), judgement.clone());
+            let comparison = baseline::compare(baseline, evidence.root, case, &mut run, self);
+            output.diagnosis_mut().baseline = comparison;
+            stacks = stacks.or_else(|| run.output.stacks().cloned());
+            is_excusable = baseline.excuses && comparison == Some(Comparison::AlreadyFailing);
+        }
+        // A failure that will be excused must not use up the stacks of the new ones.
+        if stacks.is_none()
+            && !is_excusable
+            && flotilla_judge::is_unmeant_end(&case.judge, judgement.outcome)
+            && can_debug(case, output)
+            && self.attempt.control.stacks.claim()
+        {
+            stacks = self.debug_crash(case, output);
+        }
+        output.diagnosis_mut().stacks = stacks.map(|stacks| Stacks {
+            text: self.attempt.for_client(stacks.text),
+            ..stacks
+        });
+    }
+
+    /// Runs a test that has crashed once more, in a debugger.
+    fn debug_crash(&mut self, case: &TestCase, crash: &Output) -> Option<Stacks> {
+        let signal = crash.exit.signal_name()?;
+        self.rerun_in_debugger(case, signal)
+            .inspect_err(|error| log::warn!("no stacks: {error}"))
+            .ok()
+    }
+
+    fn rerun_in_debugger(&mut self, case: &TestCase, signal: &str) -> Result<Stacks, ScratchError> {
+        let process = self.prepare_again(case)?;
+        let script = self.attempt.scratch_dir.own_file("debugger")?;
+        Ok(self
+            .attempt
+            .collector(&process)
+            .rerun_crash(signal, &script))
+    }
+
+    /// Prepares another process of the test. What the last one has left, such as files and ports, must not affect it.
+    fn prepare_again(&mut self, case: &TestCase) -> Result<TestLaunch<'a>, ScratchError> {
+        self.attempt.scratch_dir.clear();
+        self.attempt.scratch_dir.for_test()?;
+        self.attempt.end_orphans();
+        self.attempt.prepare(case, self.isolated)
+    }
+}
+
+impl Rerun for Diagnoser<'_, '_> {
+    fn run(&mut self, case: &TestCase) -> Result<Option<JudgedRun>, Box<dyn Error>> {
+        if self.attempt.switch.is_raised() {
+            return Ok(None);
+        }
+        let setup = self.attempt.setup();
+        let expected = expected_output(case, setup.launcher.root(), setup.exec.writes_expected)?;
+        let expected = expected.as_deref();
+        let process = self.prepare_again(case)?;
+        let attempt = &*self.attempt;
+        let mut worker = Worker::new()?.unviewed();
+        let ran = until_judged(
+            setup,
+            attempt.regexes,
+            case,
+            expected,
+            attempt.limits(&process, case),
+            &mut |limits, long| {
+                worker.run(
+                    &setup.launcher,
+                    process.launch(),
+                    limits,
+                    long,
+                    attempt.switch,
+                )
+            },
+        );
+        let evidence = RunEvidence {
+            expected,
+            compiled: process.compiled.as_deref(),
+            ..attempt.evidence(case)
+        };
+        let ran = checked(&process, ran)?;
+        Ok(ran.map(|(output, judgement)| evidence.complete(output, judgement)))
+    }
+
+    fn debug(&mut self, case: &TestCase, crash: &Output) -> Option<Stacks> {
+        // These stacks decide a verdict, so they do not depend on how many other tests have crashed before.
+        if self.attempt.setup().exec.stacks == 0 || !can_debug(case, crash) {
+            return None;
+        }
+        self.debug_crash(case, crash)
+    }
+}
+
+/// Whether the output is that of a crash of which a debugger could say more.
+fn can_debug(case: &TestCase, output: &Output) -> bool {
+    let signal = output.exit.signal_name().unwrap_or_default();
+    // The debugger has no terminal to give to a test that needs one.
+    let process = case.process.as_ref();
+    let needs_terminal = process.is_some_and(|process| process.streams == Streams::Terminal);
+    CRASH_SIGNALS.contains(&signal)
+        && !output.timed_out
+        && !needs_terminal
+        && !has_native_stack(output)
+}

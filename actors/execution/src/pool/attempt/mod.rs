@@ -1,0 +1,290 @@
+//! Runs one lease, from its case to its result.
+
+mod diagnosis;
+mod process;
+mod warm;
+
+use std::time::Duration;
+
+use flotilla_judge::RegexCache;
+use flotilla_messages::{Outcome, Service, SetupCommand, TestCase};
+use flotilla_os::process::{Ended, Launch, Limits, SerialLock, StopSwitch, Worker};
+
+use self::diagnosis::Diagnoser;
+pub(super) use self::warm::WarmSlot;
+use super::control::{Control, Setup};
+use super::evidence::{RunEvidence, expected_output};
+use super::permits::Permits;
+use super::prerequisites::SetupError;
+use super::scratch_dir::ScratchDir;
+use super::services::{self, ServicePlace};
+use crate::executor::{BaselineTrial, Failed, LeaseId, LeaseResult};
+
+/// The time between SIGTERM and SIGKILL for a setup command that exceeds its time limit.
+const SETUP_GRACE: Duration = Duration::from_secs(2);
+/// Number of bytes that are kept of each stream of a setup command or a trial.
+const SETUP_OUTPUT: usize = 64 << 10;
+/// The most bytes of subtests that a client gets. A frame has room for these beside both streams.
+const MAX_SENT_SUBTESTS: usize = 3 << 19;
+
+/// One attempt at a test, on the thread of its slot.
+pub(super) struct Attempt<'a> {
+    pub(super) control: &'a Control,
+    pub(super) lease: LeaseId,
+    pub(super) switch: &'a StopSwitch,
+    pub(super) worker: &'a mut Worker,
+    pub(super) scratch_dir: &'a mut ScratchDir,
+    pub(super) regexes: &'a RegexCache,
+    /// Gets the lock of a serial test, which must outlive the attempt and the test's orphans.
+    pub(super) serial_lock: &'a mut Option<SerialLock>,
+    /// Is called once, just before the first process of the test starts.
+    pub(super) started: Option<&'a mut dyn FnMut(&TestCase)>,
+    /// Is called if the test passes and is then run on the baseline as well.
+    pub(super) baseline_tried: &'a dyn Fn(BaselineTrial),
+    pub(super) warm: &'a mut WarmSlot,
+}
+
+impl<'a> Attempt<'a> {
+    /// Runs the test and judges it. `alone` is [`Lease::alone`](crate::executor::Lease::alone).
+    pub(super) fn run(mut self, case: TestCase, alone: bool) -> LeaseResult {
+        let setup = self.setup();
+        let needs_network = case.process.as_ref().is_some_and(|it| it.needs_network);
+        // A network namespace would have no service.
+        let shares_network = alone || needs_network || case.service.is_some();
+        let isolated = case.serial && setup.isolates_serial && !shares_network;
+
+        // The tests of other runs on this machine may be in the way. The daemon knows about HEAVY
+        // tests and groups, and the lock keeps serial tests apart even without a daemon.
+        let permits = setup.permits.as_ref();
+        let permit = permits.and_then(|permits| permits.claim(&case, isolated));
+        while let Some(permit) = &permit
+            && !permit.wait(Permits::LOOK)
+        {
+            if self.switch.is_raised() {
+                return LeaseResult::Withdrawn;
+            }
+        }
+        if case.serial && !isolated {
+            let Some(lock) = SerialLock::take(self.switch) else {
+                return LeaseResult::Withdrawn;
+            };
+            *self.serial_lock = Some(lock);
+        }
+
+        if let Some(command) = &case.setup {
+            match self
+                .control
+                .setups
+                .result(command, || self.run_setup(command))
+            {
+                Some(Ok(())) => {}
+                None => return LeaseResult::Withdrawn,
+                Some(Err(error)) if error.is_shortage => return self.unable(error.to_string()),
+                // Another machine may have what the command needs.
+                Some(Err(error)) => return self.cannot_run(case, error.to_string(), true),
+            }
+        }
+        let result = match case.service.clone() {
+            Some(service) => self.run_with_service(case, &service),
+            None => self.run_prepared(case, isolated),
+        };
+        if setup.client.is_some() && has_too_many_subtests(&result) {
+            return self.unable("the results of its subtests are too large to be sent".into());
+        }
+        result
+    }
+
+    /// Runs a test beside its service. Its result counts only if the service has lived to its end.
+    fn run_with_service(&mut self, case: TestCase, service: &Service) -> LeaseResult {
+        let setup = self.setup();
+        let services = &self.control.services;
+        let place = || ServicePlace {
+            launcher: setup.launcher.clone(),
+            builtin: setup.builtin.clone(),
+            marker: setup.run.value(services::LEASE),
+            scratch: setup.scratch.clone(),
+        };
+        let ports = match services.ports(service, place, self.switch) {
+            Some(Ok(ports)) => ports,
+            Some(Err(error)) => return self.unable(error.to_string()),
+            None => return LeaseResult::Withdrawn,
+        };
+        let mut result = self.run_prepared(ports.told_case(&case), false);
+        if let LeaseResult::Judged(judged) = &mut result {
+            if let Err(error) = services.check(service) {
+                return self.unable(error.to_string());
+            }
+            // Otherwise the ports would make it another test in each run.
+            judged.case = case;
+        }
+        result
+    }
+
+    /// Runs a test for which this machine is ready, and tries the baseline on it if that is due.
+    fn run_prepared(&mut self, case: TestCase, isolated: bool) -> LeaseResult {
+        let mut result = self.run_warm_or_cold(case, isolated);
+        if let LeaseResult::Judged(judged) = &mut result {
+            self.report_ends_of_engines(judged);
+            if judged.run.judgement.outcome == Outcome::Pass {
+                Diagnoser::new(self, isolated).try_baseline(&judged.case);
+            }
+        }
+        result
+    }
+
+    /// Runs the test in a process of its own. `isolated`: the process gets a network namespace.
+    fn run_cold(&mut self, case: TestCase, isolated: bool) -> LeaseResult {
+        let control = self.control;
+        let setup = self.setup();
+        let root = setup.launcher.root();
+
+        // A test whose expected file is missing still runs, so that the report can show its output.
+        let (expected, unreadable) = match expected_output(&case, root, setup.exec.writes_expected)
+        {
+            Ok(expected) => (expected, None),
+            Err(error) if error.is_shortage() => return self.unable(error.to_string()),
+            Err(error) => (None, Some(self.for_client(error.to_string()))),
+        };
+        let process = match self.prepare(&case, isolated) {
+            Ok(process) => process,
+            Err(error) => {
+                let reason = format!("cannot assemble the test: {error}");
+                if error.is_machines_fault() {
+                    return self.unable(reason);
+                }
+                return self.cannot_run(case, reason, false);
+            }
+        };
+
+        let limits = self.limits(&process, &case);
+        self.announce(&case);
+        let collector = self.collector(&process);
+        let mut launch = process.launch();
+        if setup.exec.stacks > 0 && !case.expectation.allows(Outcome::Timeout) {
+            launch.inspector = Some(&collector);
+        }
+        let ran = self.run_process(&case, expected.as_deref(), launch, limits);
+        let (mut output, mut judgement) = match process::checked(&process, ran) {
+            Ok(Some(ran)) => ran,
+            Ok(None) => return LeaseResult::Withdrawn,
+            Err(error) if error.is_shortage() => return self.unable(error.to_string()),
+            Err(error) => {
+                return self.cannot_run(case, error.to_string(), error.is_machines_fault(root));
+            }
+        };
+        control.oom_kills.explain(&output, &mut judgement);
+
+        let evidence = RunEvidence {
+            expected: expected.as_deref(),
+            compiled: process.compiled.as_deref(),
+            ..self.evidence(&case)
+        };
+        let mut diagnoser = Diagnoser::new(self, isolated);
+        if !diagnoser.confirm_engine(&case, process.launch(), limits) {
+            return LeaseResult::Withdrawn;
+        }
+        if judgement.outcome != Outcome::Pass && !case.expectation.allows(judgement.outcome) {
+            diagnoser.explain_failure(&evidence, &mut output, &judgement, collector.of_hang.take());
+        }
+        let run = evidence.complete(output, judgement);
+        LeaseResult::from_run(case, run, unreadable)
+    }
+
+    /// Ends the processes of this lease that have outlived their parents.
+    fn end_orphans(&self) {
+        if let Some(orphans) = &self.setup().orphans {
+            orphans.test_ended(self.lease, &|other| other == self.lease);
+        }
+    }
+
+    /// Runs a setup command; `None` if it was stopped.
+    fn run_setup(&mut self, command: &SetupCommand) -> Option<Result<(), SetupError>> {
+        let setup = self.setup();
+        let argv = command.argv(setup.launcher.root(), &setup.builtin);
+        let marker = setup.run.value(self.lease);
+        let launch = Launch::plain(&argv, &command.env, &command.unset_env, &marker);
+        let limits = Limits {
+            timeout: command.timeout,
+            grace: Some(SETUP_GRACE),
+            abort: false,
+            cap: SETUP_OUTPUT,
+        };
+        let ended = self
+            .worker
+            .run_plain(&setup.launcher, launch, limits, self.switch);
+        // The test has the same lease, and would be blamed for what the command leaves behind.
+        self.end_orphans();
+        let error = match ended {
+            Ok(Ended { stopped: true, .. }) => return None,
+            Ok(Ended { output, .. }) if output.exit.success() && !output.timed_out => {
+                return Some(Ok(()));
+            }
+            Ok(Ended {
+                suspended: Some(why),
+                ..
+            }) => SetupError::new(command, why),
+            Ok(Ended { output, .. }) => SetupError::from_output(command, &output),
+            Err(error) => SetupError::from_process(command, &error),
+        };
+        Some(Err(error))
+    }
+
+    /// Returns the result of a test that cannot run. If it `may_run_elsewhere`, because this machine lacks a program, and
+    /// the test is a client's, the client tries another machine.
+    fn cannot_run(&self, case: TestCase, reason: String, may_run_elsewhere: bool) -> LeaseResult {
+        if may_run_elsewhere && self.setup().client.is_some() {
+            return self.unable(reason);
+        }
+        LeaseResult::Failed(Box::new(Failed::new(case, self.for_client(reason))))
+    }
+
+    /// Returns the result of a test that a fault of this machine keeps from running. That is no verdict.
+    fn unable(&self, reason: String) -> LeaseResult {
+        LeaseResult::Unable {
+            reason: self.for_client(reason),
+        }
+    }
+
+    /// Replaces the paths of this machine in a text, which a client must not see.
+    fn for_client(&self, text: String) -> String {
+        match &self.setup().client {
+            Some(client) => client.rewrite_text(text),
+            None => text,
+        }
+    }
+
+    /// Returns the evidence of a test that has neither an expected file nor a made one.
+    fn evidence<'c>(&self, case: &'c TestCase) -> RunEvidence<'c>
+    where
+        'a: 'c,
+    {
+        let setup = self.setup();
+        RunEvidence {
+            case,
+            expected: None,
+            root: setup.launcher.root(),
+            compiled: None,
+            client: setup.client.as_ref(),
+            cap: setup.exec.output_cap,
+        }
+    }
+
+    fn announce(&mut self, case: &TestCase) {
+        if let Some(started) = self.started.take() {
+            started(case);
+        }
+    }
+
+    fn setup(&self) -> &'a Setup {
+        &self.control.setup
+    }
+}
+
+/// Whether a result would not fit into a frame to the client.
+fn has_too_many_subtests(result: &LeaseResult) -> bool {
+    let LeaseResult::Judged(judged) = result else {
+        return false;
+    };
+    let subtests = judged.run.output.subtests.as_ref();
+    subtests.is_some_and(|subtests| subtests.size() > MAX_SENT_SUBTESTS)
+}

@@ -1,0 +1,185 @@
+//! Starts one process of a test, and has its output judged.
+
+use std::cell::Cell;
+use std::ffi::OsString;
+use std::time::Duration;
+
+use flotilla_judge::{Judging, RegexCache};
+use flotilla_messages::{Judgement, Memory, Outcome, Output, TestCase};
+use flotilla_os::process::preparation::PrepareStep;
+use flotilla_os::process::{Ended, FORK_SERVER, Launch, Limits, LongReader, ProcessError};
+
+use super::Attempt;
+use crate::pool::client_paths::Rewriter;
+use crate::pool::control::Setup;
+use crate::pool::launch::{Site, TestLaunch};
+use crate::pool::residents::{FORKS_PER_SERVER, can_fork};
+use crate::pool::scratch_dir::ScratchError;
+use crate::pool::stacks::StackCollector;
+
+/// Number of bytes that are kept at least until the verdict, for a judge that needs all of them.
+const WHOLE_OUTPUT: usize = 16 << 20;
+
+/// An output with its judgement; `None` if the test was stopped.
+type Ran = Option<(Output, Judgement)>;
+
+impl<'a> Attempt<'a> {
+    /// Prepares a process of a test. `isolated`: it gets a network namespace.
+    pub(super) fn prepare(
+        &mut self,
+        case: &TestCase,
+        isolated: bool,
+    ) -> Result<TestLaunch<'a>, ScratchError> {
+        let setup = self.setup();
+        let site = Site {
+            launcher: &setup.launcher,
+            builtin: &setup.builtin,
+            lease: self.lease,
+            marker: setup.run.value(self.lease),
+            orphans: setup.orphans.as_ref(),
+            steps: Vec::from_iter(isolated.then_some(PrepareStep::OwnNetwork)),
+        };
+        TestLaunch::of_case(site, case, self.scratch_dir)
+    }
+
+    pub(super) fn limits(&self, process: &TestLaunch<'_>, case: &TestCase) -> Limits {
+        let mut cap = self.setup().exec.output_cap;
+        if case.judge.needs_whole_output() {
+            cap = cap.max(WHOLE_OUTPUT);
+        }
+        process.limits(case.timeout, case.term_grace, cap)
+    }
+
+    /// Returns what takes the stacks of a process.
+    pub(super) fn collector<'l>(&self, process: &'l TestLaunch<'a>) -> StackCollector<'l> {
+        StackCollector {
+            budget: &self.control.stacks,
+            launcher: &self.setup().launcher,
+            launch: process.launch(),
+            switch: self.switch,
+            of_hang: Cell::default(),
+        }
+    }
+
+    /// Runs a command until it is judged: in a fork of the built-in shell if that is possible, or
+    /// else in a new process.
+    pub(super) fn run_process(
+        &mut self,
+        case: &TestCase,
+        expected: Option<&[u8]>,
+        launch: Launch<'_>,
+        limits: Limits,
+    ) -> Result<Ran, ProcessError> {
+        let setup = self.setup();
+        let regexes = self.regexes;
+        if can_fork(case, launch.argv, &setup.builtin) {
+            let server_argv: Vec<OsString> = [&setup.builtin[..], &[FORK_SERVER.into()]].concat();
+            let server_launch = Launch {
+                argv: &server_argv,
+                // The server runs many tests, so it gets no variable that names one.
+                env: &case.env,
+                ..launch
+            };
+            let args = &launch.argv[setup.builtin.len()..];
+            let slot = self.scratch_dir.slot();
+            let in_forks = |server: &mut _| {
+                let once = &mut |limits, long: [LongReader<'_>; 2]| {
+                    self.worker
+                        .run_forked(server, args, limits, long, self.switch, launch.inspector)
+                        .ok_or(())
+                };
+                until_judged(setup, regexes, case, expected, limits, once)
+            };
+            let servers = &self.control.servers;
+            let forked = servers.with(
+                slot,
+                &setup.launcher,
+                server_launch,
+                FORKS_PER_SERVER,
+                in_forks,
+            );
+            if let Some(Ok(ran)) = forked {
+                return Ok(ran);
+            }
+            if self.switch.is_raised() {
+                return Ok(None);
+            }
+        }
+        until_judged(
+            setup,
+            regexes,
+            case,
+            expected,
+            limits,
+            &mut |limits, long| {
+                self.worker
+                    .run(&setup.launcher, launch, limits, long, self.switch)
+            },
+        )
+    }
+}
+
+/// Turns the result of a process into an error if it is not the test's own.
+pub(super) fn checked(
+    process: &TestLaunch<'_>,
+    ran: Result<Ran, ProcessError>,
+) -> Result<Ran, ProcessError> {
+    if let Ok(Some((output, _))) = &ran {
+        process.check(output)?;
+    }
+    ran
+}
+
+/// Calls `once` until the judge has decided, with one time limit for all runs: the tests of
+/// predictable builds run several times. Returns the last output, with the time and memory of all.
+pub(super) fn until_judged<E>(
+    setup: &Setup,
+    regexes: &RegexCache,
+    case: &TestCase,
+    expected: Option<&[u8]>,
+    limits: Limits,
+    once: &mut impl FnMut(Limits, [LongReader<'_>; 2]) -> Result<Ended, E>,
+) -> Result<Ran, E> {
+    let mut judging = Judging::new(&case.judge, expected);
+    let mut spent = Duration::ZERO;
+    let mut memory = Memory::default();
+    let mut started = None;
+    loop {
+        let limits = Limits {
+            timeout: limits.timeout.saturating_sub(spent),
+            ..limits
+        };
+        // An output that is longer than the cap is not kept whole, so the judge reads it as it comes.
+        let [mut out, mut err] = [(); 2].map(|()| Rewriter::new(setup.client.as_ref()));
+        let mut read_out = |bytes: &[u8]| out.read(bytes, |bytes| judging.stdout.read(bytes));
+        let mut read_err = |bytes: &[u8]| err.read(bytes, |bytes| judging.stderr.read(bytes));
+        let long: [LongReader<'_>; 2] = [&mut read_out, &mut read_err];
+        let Ended {
+            mut output,
+            stopped,
+            suspended,
+        } = once(limits, long)?;
+        if stopped {
+            return Ok(None);
+        }
+        out.finish(|bytes| judging.stdout.read(bytes));
+        err.finish(|bytes| judging.stderr.read(bytes));
+        if let Some(client) = &setup.client {
+            client.rewrite(&mut output);
+        }
+        spent += output.duration;
+        output.duration = spent;
+        memory = memory.max(output.memory);
+        output.memory = memory;
+        started = started.or(output.started);
+        output.started = started;
+        let suspended = suspended.map(|why| Judgement {
+            outcome: Outcome::Fail,
+            why: Some(why),
+        });
+        if let Some(judgement) = suspended.or_else(|| judging.judge(&output, regexes)) {
+            output.subtests = judging.subtests;
+            return Ok(Some((output, judgement)));
+        }
+    }
+}

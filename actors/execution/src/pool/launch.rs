@@ -1,0 +1,201 @@
+//! The one place that turns a command and its [`ProcessSetup`] into a process on this machine.
+//!
+//! An attempt, its reruns for a diagnosis, `--debugger` and the wrapper of Remote Execution all start tests through
+//! [`TestLaunch`]. So a new field of [`ProcessSetup`] needs code here, and in no other executor.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use flotilla_messages::{Output, ProcessSetup, Streams, Supplied, TestCase};
+use flotilla_os::files::is_disk_full;
+use flotilla_os::process::preparation::{self, PrepareStep};
+use flotilla_os::process::{Launch, Launcher, Limits, Orphans, ProcessError, Wiring};
+
+use super::scratch_dir::{ScratchDir, ScratchError, read_tree_file};
+use crate::executor::LeaseId;
+
+/// Where a process is started, whichever test it runs.
+pub struct Site<'a> {
+    /// Has the root and the environment of the run.
+    pub launcher: &'a Launcher,
+    /// The command of the built-in shell. Its program also carries out the [steps](PrepareStep).
+    pub builtin: &'a [OsString],
+    /// The lease that the process belongs to.
+    pub lease: LeaseId,
+    /// The value by which the processes of the lease are recognized.
+    pub marker: String,
+    /// Finds the processes that it leaves behind, if that is possible.
+    pub orphans: Option<&'a Orphans>,
+    /// The steps that come before those of the test, such as a network namespace.
+    pub steps: Vec<PrepareStep>,
+}
+
+/// All that one process of a test is started with.
+pub struct TestLaunch<'a> {
+    site: Site<'a>,
+    /// The whole command, with the program that carries out the steps.
+    argv: Vec<OsString>,
+    /// The test's variables, with those that are supplied.
+    env: BTreeMap<String, String>,
+    unset_env: Vec<String>,
+    /// The file that was made from the test's recipe.
+    pub(super) compiled: Option<PathBuf>,
+    streams: Streams,
+    /// Where files for its output are created, if it gets files.
+    output_file: PathBuf,
+    /// What is typed, if it gets a terminal.
+    typed: Vec<u8>,
+    /// The test's standard input, if it gets no terminal.
+    input: Option<PathBuf>,
+    /// The test's working directory, if that is not the root.
+    dir: Option<PathBuf>,
+    abort_on_timeout: bool,
+}
+
+impl<'a> TestLaunch<'a> {
+    /// Prepares the process of a test, and puts its file together if it has a recipe.
+    ///
+    /// # Errors
+    /// As for [`Self::new`], or the file cannot be made.
+    pub(super) fn of_case(
+        site: Site<'a>,
+        case: &TestCase,
+        scratch_dir: &mut ScratchDir,
+    ) -> Result<Self, ScratchError> {
+        let root = site.launcher.root();
+        let compiled = scratch_dir.compile(case, root)?;
+        let argv = case.argv(root, site.builtin, compiled.as_deref());
+        let mut env = case.env.clone();
+        env.extend(case.identifying_env(scratch_dir.slot()));
+        let plain = ProcessSetup::default();
+        let process = case.process.as_deref().unwrap_or(&plain);
+        Ok(Self {
+            unset_env: case.unset_env.clone(),
+            compiled,
+            ..Self::new(site, argv, env, process, scratch_dir)?
+        })
+    }
+
+    /// Prepares the process of a command. `env` is added to the launcher's environment.
+    ///
+    /// # Errors
+    /// The test's directory cannot be created, or its input cannot be read.
+    pub fn new(
+        mut site: Site<'a>,
+        mut argv: Vec<OsString>,
+        mut env: BTreeMap<String, String>,
+        process: &ProcessSetup,
+        scratch_dir: &mut ScratchDir,
+    ) -> Result<Self, ScratchError> {
+        let root = site.launcher.root();
+        site.steps
+            .extend(preparation_steps(process, site.launcher.umask()));
+        if !site.steps.is_empty()
+            && let Some(program) = site.builtin.first()
+        {
+            argv = preparation::command(program, &site.steps, argv);
+        }
+        for (name, supplied) in &process.supplied {
+            let value = match supplied {
+                Supplied::LeaseNumber => site.lease.0.to_string(),
+                Supplied::SlotNumber => scratch_dir.slot().to_string(),
+                Supplied::Directory => scratch_dir.for_test()?.to_string_lossy().into_owned(),
+            };
+            env.insert(name.clone(), value);
+        }
+        let mut new = Self {
+            site,
+            argv,
+            env,
+            unset_env: Vec::new(),
+            compiled: None,
+            streams: process.streams,
+            output_file: PathBuf::new(),
+            typed: Vec::new(),
+            input: process.input.as_ref().map(|file| file.resolve(root).into()),
+            dir: None,
+            abort_on_timeout: process.abort_on_timeout,
+        };
+        if process.fresh_dir {
+            new.dir = Some(scratch_dir.fresh()?.to_owned());
+        }
+        if process.streams == Streams::Files {
+            new.output_file = scratch_dir.own_file("output")?;
+        }
+        if process.streams == Streams::Terminal
+            && let Some(path) = new.input.take()
+        {
+            new.typed = read_tree_file(root, &path)
+                .map_err(|source| ScratchError::Read { path, source })?;
+        }
+        Ok(new)
+    }
+
+    /// Returns the process as a launcher takes it.
+    pub fn launch(&self) -> Launch<'_> {
+        let site = &self.site;
+        Launch {
+            orphans: site.orphans.map(|orphans| (orphans, site.lease)),
+            wiring: match self.streams {
+                Streams::Pipes => Wiring::Pipes,
+                Streams::OnePipe => Wiring::OnePipe,
+                Streams::Files => Wiring::Files(&self.output_file),
+                Streams::Terminal => Wiring::Terminal(&self.typed),
+            },
+            input: self.input.as_deref(),
+            dir: self.dir.as_deref(),
+            ..Launch::plain(&self.argv, &self.env, &self.unset_env, &site.marker)
+        }
+    }
+
+    /// Returns the limits of the process, with these values for the fields of the same names.
+    pub fn limits(&self, timeout: Duration, grace: Option<Duration>, cap: usize) -> Limits {
+        Limits {
+            timeout,
+            grace,
+            abort: self.abort_on_timeout,
+            cap,
+        }
+    }
+
+    /// Checks that an output is the test's own result.
+    ///
+    /// # Errors
+    /// The preparation of the process has failed, or a part of its output may be lost.
+    pub fn check(&self, output: &Output) -> Result<(), ProcessError> {
+        if let Some(dir) = self.output_file.parent()
+            && is_disk_full(dir)
+        {
+            return Err(ProcessError::Prepare(format!(
+                "no space is left for its output in {}",
+                dir.display()
+            )));
+        }
+        if !self.site.steps.is_empty()
+            && let Some(reason) = preparation::failure(output)
+        {
+            return Err(ProcessError::Prepare(reason));
+        }
+        Ok(())
+    }
+}
+
+/// Returns the steps that a process needs. `umask` is the one that it would inherit, if that is known.
+fn preparation_steps(
+    process: &ProcessSetup,
+    umask: Option<u32>,
+) -> impl Iterator<Item = PrepareStep> {
+    let steps = [
+        (process.streams == Streams::Terminal).then_some(PrepareStep::Terminal),
+        process.no_core.then_some(PrepareStep::NoCore),
+        process
+            .umask
+            .filter(|wanted| Some(*wanted) != umask)
+            .map(PrepareStep::Umask),
+        // Last: the steps themselves may need more.
+        process.address_space.map(PrepareStep::AddressSpace),
+    ];
+    steps.into_iter().flatten()
+}
