@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-use crate::outcome::{Exit, Outcome};
+use crate::outcome::Outcome;
+use crate::output::Exit;
 
 /// What tells one failure of a test from another failure of that test, on the same engine or on another build of it.
 ///

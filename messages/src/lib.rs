@@ -38,6 +38,7 @@ pub mod listing;
 pub mod name;
 pub mod nearest;
 pub mod outcome;
+pub mod output;
 pub mod packet;
 pub mod pairing;
 mod place;
@@ -46,7 +47,6 @@ pub mod progress;
 mod reason;
 pub mod recipe;
 pub mod run;
-pub mod service;
 pub mod shell_words;
 mod ssh_host;
 pub mod statement;
@@ -54,9 +54,10 @@ pub mod subtests;
 mod system;
 pub mod ticket;
 pub mod untrusted;
-pub mod warm;
 pub mod wire;
 
+pub use case::service::{self, Service};
+pub use case::warm::{self, WarmRun};
 pub use case::{
     Arg, CaseId, Expectation, LeaseId, MarkedFlaky, ProcessSetup, Program, SetupCommand, Streams,
     Supplied, TestCase, TestContent, Trial,
@@ -82,7 +83,8 @@ pub use listing::{
     StartError, TestGroup, Unrunnable,
 };
 pub use name::TestName;
-pub use outcome::{Captured, Exit, LeftBehind, Memory, Outcome, Output, Verdict, Warmth};
+pub use outcome::{Outcome, Verdict};
+pub use output::{Captured, Exit, LeftBehind, Memory, Output, Warmth};
 pub use pairing::{Label, MachineName};
 pub use place::Place;
 pub use progress::{Moment, Progress};
@@ -93,12 +95,10 @@ pub use run::{
     PeerShare, Rounds, RunEnd, RunHeader, RunOutcome, RunStats, RunStatus, RunningTest, StopReason,
     Summary,
 };
-pub use service::Service;
 pub use ssh_host::SshHost;
 pub use subtests::{Subtest, SubtestRule, SubtestStatus, Subtests};
 pub use system::System;
 pub use untrusted::{untrusted_lines, untrusted_text, with_bytes_shown};
-pub use warm::WarmRun;
 
 /// The environment variable with the secret by which workers join a run. No test inherits it.
 pub const JOIN_SECRET_VARIABLE: &str = "FLOTILLA_JOIN_SECRET";

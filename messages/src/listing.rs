@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::case::{CaseId, TestCase};
 use crate::name::TestName;
-use crate::outcome::{Captured, Exit, Memory, Output};
+use crate::output::{Captured, Exit, Memory, Output};
 
 /// The tests of a run. `suites` implements it; the scheduler takes the entries, and an executor asks for the case of
 /// one. Both are lazy: tests start running before listing is complete.

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use flotilla_messages::confinement::{PEERS_CONFINE, denial};
-use flotilla_messages::outcome::cut_note;
+use flotilla_messages::output::cut_note;
 use flotilla_messages::{Captured, Exit, Outcome, TestReport, shell_words};
 
 use crate::console::{Console, Style};

@@ -17,7 +17,7 @@ use flotilla_execution::executor::{
 };
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::judge::MAX_DIFFERENCE;
-use flotilla_messages::outcome::MAX_LEFT_BEHIND;
+use flotilla_messages::output::MAX_LEFT_BEHIND;
 use flotilla_messages::port::work::{
     IS_DRAINING, MAX_LEASES, RemoteEnding, RemoteLease, RemoteNews, Share, WorkMessage,
 };

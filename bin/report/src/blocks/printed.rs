@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::LazyLock;
 
 use flotilla_judge::{NativeFrame, without_scratch_paths};
-use flotilla_messages::outcome::cut_note;
+use flotilla_messages::output::cut_note;
 use flotilla_messages::{Captured, Output, SourceLine};
 use regex::Regex;
 

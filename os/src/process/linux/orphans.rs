@@ -14,7 +14,7 @@ use std::sync::{Mutex, TryLockError};
 use std::time::{Duration, Instant};
 use std::{fmt, io};
 
-use flotilla_messages::outcome::MAX_LEFT_BEHIND;
+use flotilla_messages::output::MAX_LEFT_BEHIND;
 use flotilla_messages::untrusted::NAME;
 use flotilla_messages::{LeaseId, LeftBehind, untrusted_text};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};

@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 use std::{io, ptr};
 
-use flotilla_messages::outcome::MAX_LEFT_BEHIND;
+use flotilla_messages::output::MAX_LEFT_BEHIND;
 use flotilla_messages::{LeftBehind, Memory};
 use windows_sys::Win32::Foundation::{HANDLE, NTSTATUS, WAIT_TIMEOUT};
 use windows_sys::Win32::System::Diagnostics::Debug::{

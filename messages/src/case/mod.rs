@@ -3,6 +3,9 @@
 //! A [`TestCase`] names no absolute path, so that it means the same on every machine: an [`Arg`] becomes a word of the
 //! command only where the test runs. [`TestContent`] is the part of a case that decides its outcome.
 
+pub mod service;
+pub mod warm;
+
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -11,15 +14,15 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use self::service::Service;
+use self::warm::WarmRun;
 use crate::inputs::Digest;
 use crate::judge::Judge;
 use crate::name::TestName;
 use crate::outcome::Outcome;
 use crate::recipe::{Part, Recipe, harness_path};
-use crate::service::Service;
 use crate::system::System;
 use crate::untrusted::with_bytes_shown;
-use crate::warm::WarmRun;
 
 /// A test's number within one run: stable while the run lasts, meaningless outside it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -1,0 +1,401 @@
+//! What a finished process did.
+
+use std::borrow::Cow;
+use std::fmt;
+use std::time::{Duration, SystemTime};
+
+use serde::{Deserialize, Serialize};
+
+use crate::diagnosis::{Comparison, Diagnosis, Stacks};
+use crate::subtests::Subtests;
+
+/// SIGABRT's number: V8 counts an abort as an ordinary failure, not as a crash.
+const SIGABRT: i32 = 6;
+
+/// The names of the signals from 1 on, as Linux numbers them on x86 and ARM (signal(7)).
+const SIGNAL_NAMES: &str = "SIGHUP SIGINT SIGQUIT SIGILL SIGTRAP SIGABRT SIGBUS SIGFPE SIGKILL \
+    SIGUSR1 SIGSEGV SIGUSR2 SIGPIPE SIGALRM SIGTERM SIGSTKFLT SIGCHLD SIGCONT SIGSTOP SIGTSTP \
+    SIGTTIN SIGTTOU SIGURG SIGXCPU SIGXFSZ SIGVTALRM SIGPROF SIGWINCH SIGIO SIGPWR SIGSYS";
+
+/// How the leader of the test's process group terminated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Exit {
+    /// The process exited with this code: 0 to 255 on Unix. Windows has 32 bits without a sign, of which the highest
+    /// makes this number negative.
+    Code(i32),
+    /// The process was terminated by this signal, numbered as on Linux.
+    Signal(i32),
+}
+
+impl Default for Exit {
+    fn default() -> Self {
+        Self::Code(0)
+    }
+}
+
+impl Exit {
+    /// Python's `returncode`: the code, or minus the signal's number. Reports use this form, as V8's do.
+    pub fn returncode(self) -> i64 {
+        match self {
+            Self::Code(code) => code.cast_unsigned().into(),
+            Self::Signal(signal) => -i64::from(signal),
+        }
+    }
+
+    /// Returns the end by the signal with this name, such as `SIGSEGV`, if Linux has it.
+    pub fn from_signal_name(name: &str) -> Option<Self> {
+        let (number, _) = (1..)
+            .zip(SIGNAL_NAMES.split(' '))
+            .find(|(_, known)| *known == name)?;
+        Some(Self::Signal(number))
+    }
+
+    /// Whether the code is that of an exception on Windows, such as 0xC0000005 (V8 13.8 `objects/output.py`: HasCrashed;
+    /// Node has the same rule). Some are not among them, such as 0xC0000409, with which `abort` ends a process.
+    pub fn is_exception(self) -> bool {
+        matches!(self, Self::Code(code) if code < 0 && code & 0x3FFF_FF00 == 0)
+    }
+
+    /// The name of the signal that ended the process, such as `SIGSEGV`; `None` for an exit code and for real-time
+    /// signals.
+    pub fn signal_name(self) -> Option<&'static str> {
+        let Self::Signal(signal) = self else {
+            return None;
+        };
+        let index = usize::try_from(signal).ok()?.checked_sub(1)?;
+        SIGNAL_NAMES.split(' ').nth(index)
+    }
+
+    /// Whether it exited with code 0.
+    pub fn success(self) -> bool {
+        self == Self::Code(0)
+    }
+}
+
+impl fmt::Display for Exit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Code(code @ ..0) => write!(f, "exit code {} [{code:08X}]", self.returncode()),
+            Self::Code(code) => write!(f, "exit code {code}"),
+            Self::Signal(signal) => match self.signal_name() {
+                Some(name) => write!(f, "signal {signal} ({name})"),
+                None => write!(f, "signal {signal}"),
+            },
+        }
+    }
+}
+
+/// One captured stream. Of a stream that is longer than the cap, the first and the last bytes are kept.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Captured {
+    /// The bytes kept; not necessarily UTF-8.
+    #[serde(with = "serde_bytes")]
+    pub bytes: Vec<u8>,
+    /// Number of bytes the process wrote; more than the length of `bytes` if some were cut.
+    pub total: u64,
+    /// Number of bytes at the end of `bytes` that the process wrote last, after the cut. 0 if nothing was cut, or if
+    /// only the beginning was kept.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub tail: usize,
+}
+
+impl Captured {
+    /// A stream kept in full.
+    pub fn whole(bytes: impl Into<Vec<u8>>) -> Self {
+        let bytes = bytes.into();
+        let total = bytes.len() as u64;
+        Self {
+            bytes,
+            total,
+            tail: 0,
+        }
+    }
+
+    /// Number of bytes that were cut.
+    pub fn cut(&self) -> u64 {
+        self.total.saturating_sub(self.bytes.len() as u64)
+    }
+
+    /// The kept bytes before the cut, and those after it. If nothing was cut, all are before it.
+    pub fn parts(&self) -> (&[u8], &[u8]) {
+        self.bytes
+            .split_at(self.bytes.len().saturating_sub(self.tail))
+    }
+
+    /// Joins this stream and `next`. If this one was cut, only its beginning is kept, since a stream has one cut at most.
+    #[must_use]
+    pub fn followed_by(&self, next: &Self) -> Self {
+        let total = self.total.saturating_add(next.total);
+        if self.cut() > 0 {
+            return Self {
+                bytes: self.parts().0.to_vec(),
+                total,
+                tail: 0,
+            };
+        }
+        Self {
+            bytes: [&*self.bytes, &*next.bytes].concat(),
+            total,
+            tail: next.tail,
+        }
+    }
+
+    /// Keeps at most `cap` bytes, the first and the last half of that, and frees the rest.
+    pub fn cut_to(&mut self, cap: usize) {
+        if self.bytes.len() <= cap {
+            return;
+        }
+        // A stream that was cut before keeps its one cut: each end is taken from the part on its own side of it.
+        let (head, tail) = if self.cut() == 0 {
+            (&*self.bytes, &*self.bytes)
+        } else {
+            self.parts()
+        };
+        let head = &head[..head.len().min(cap - cap / 2)];
+        let tail = &tail[tail.len().saturating_sub(cap / 2)..];
+        let total = self.total.max(self.bytes.len() as u64);
+        *self = Self {
+            bytes: [head, tail].concat(),
+            total,
+            tail: tail.len(),
+        };
+    }
+
+    /// The text for users: UTF-8 with replacement characters, as V8 decodes it. A line says what was cut, and where.
+    pub fn text(&self) -> Cow<'_, str> {
+        if self.cut() == 0 {
+            return String::from_utf8_lossy(&self.bytes);
+        }
+        let (head, tail) = self.parts();
+        let head = String::from_utf8_lossy(head);
+        let line_end = if head.is_empty() || head.ends_with('\n') {
+            ""
+        } else {
+            "\n"
+        };
+        Cow::Owned(format!(
+            "{head}{line_end}{}\n{}",
+            cut_note(self.cut()),
+            String::from_utf8_lossy(tail)
+        ))
+    }
+}
+
+/// The text in an output where bytes were cut.
+pub fn cut_note(bytes: u64) -> String {
+    format!("... {bytes} bytes cut ...")
+}
+
+/// The result of running one test's process.
+///
+/// The default is that of a process that exited at once with code 0 and printed nothing. Write
+/// `Output { exit, ..Output::default() }`, so that a new field concerns only those who fill or read it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Output {
+    /// How the group's leader terminated.
+    pub exit: Exit,
+    /// Whether the group was killed because the time limit had expired.
+    pub timed_out: bool,
+    /// Standard output.
+    pub stdout: Captured,
+    /// Standard error.
+    pub stderr: Captured,
+    /// From just before the spawn to the leader's end.
+    pub duration: Duration,
+    /// The leader's peak memory use.
+    pub memory: Memory,
+    /// Processes of the test that were still running when the leader had ended, except after a timeout. They were
+    /// killed. At most [`MAX_LEFT_BEHIND`] are listed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub left_behind: Vec<LeftBehind>,
+    /// When the leader was spawned, by the clock of the machine that spawned it: never sent to another machine.
+    #[serde(skip)]
+    pub started: Option<SystemTime>,
+    /// Whether it is that of an earlier run, from the action cache of `--remote`. Never taken from another machine.
+    #[serde(skip)]
+    pub cached: bool,
+    /// Set if the output is from a warm engine, or contradicts one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warmth: Option<Warmth>,
+    /// The results below the test, if its suite has any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subtests: Option<Box<Subtests>>,
+    /// What was found out afterwards, if the process failed unexpectedly.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub diagnosis: Option<Box<Diagnosis>>,
+}
+
+/// How a warm engine was involved in an output.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Warmth {
+    /// The output comes from a warm engine.
+    Warm,
+    /// The test ended as expected in a warm engine, but not in the process that this output is from.
+    Refuted,
+}
+
+/// The maximum length of [`Output::left_behind`].
+pub const MAX_LEFT_BEHIND: usize = 8;
+
+/// A process that outlived its test. Formats as `sleep (pid 4711)`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LeftBehind {
+    /// The name that the system has for it: that of its program, cut to 15 bytes.
+    pub name: String,
+    /// The process id on the machine where the test ran.
+    pub pid: u32,
+}
+
+impl fmt::Display for LeftBehind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} (pid {})", self.name, self.pid)
+    }
+}
+
+/// A process's peak memory use in bytes; 0 where it was not measured.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Memory {
+    /// Resident memory (Linux: VmHWM).
+    pub max_rss: u64,
+    /// Address space (Linux: VmPeak).
+    pub max_vms: u64,
+}
+
+impl Memory {
+    /// The field-wise maximum.
+    #[must_use]
+    pub fn max(self, other: Self) -> Self {
+        Self {
+            max_rss: self.max_rss.max(other.max_rss),
+            max_vms: self.max_vms.max(other.max_vms),
+        }
+    }
+}
+
+impl Output {
+    /// The diagnosis, for adding to it.
+    pub fn diagnosis_mut(&mut self) -> &mut Diagnosis {
+        self.diagnosis.get_or_insert_default()
+    }
+
+    /// Where the process crashed or hung, if that was looked into.
+    pub fn stacks(&self) -> Option<&Stacks> {
+        self.diagnosis.as_ref()?.stacks.as_ref()
+    }
+
+    /// How the test does on the baseline, if it ran there.
+    pub fn comparison(&self) -> Option<Comparison> {
+        self.diagnosis.as_ref()?.baseline
+    }
+
+    /// Whether a shell or the loader has given up before the program began, so that the output says nothing about it.
+    pub fn shows_no_start(&self) -> bool {
+        // glibc's loader ends with exit code 1 if a library is too old.
+        let lacks_version = self.stderr.text().contains("' not found (required by ");
+        lacks_version || matches!(self.exit, Exit::Code(126 | 127))
+    }
+
+    /// The processes that the test left behind, as text: `sleep (pid 4711), sh (pid 4712)`. `None` if there were none.
+    pub fn leftovers(&self) -> Option<String> {
+        let names: Vec<String> = self.left_behind.iter().map(ToString::to_string).collect();
+        (!names.is_empty()).then(|| names.join(", "))
+    }
+
+    /// Whether the test crashed: any signal except SIGABRT, or an exception on Windows (V8 `Output.HasCrashed`). A
+    /// test that timed out did not crash.
+    pub fn crashed(&self) -> bool {
+        let by_signal = matches!(self.exit, Exit::Signal(signal) if signal != SIGABRT);
+        !self.timed_out && (by_signal || self.exit.is_exception())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stream_is_cut_to_its_ends_whatever_its_counts_claim() {
+        let stream = |bytes: &str, total, tail| Captured {
+            bytes: bytes.into(),
+            total,
+            tail,
+        };
+        for (total, tail, cap, expected) in [
+            (8, 0, 8, stream("abcdefgh", 8, 0)),
+            (8, 0, 5, stream("abcgh", 8, 2)),
+            (99, 1, 4, stream("abh", 99, 1)),
+            (0, 0, 1, stream("a", 8, 0)),
+            (99, usize::MAX, 4, stream("gh", 99, 2)),
+        ] {
+            let mut captured = stream("abcdefgh", total, tail);
+            captured.cut_to(cap);
+            assert_eq!(captured, expected);
+        }
+    }
+
+    fn ended(exit: Exit, timed_out: bool) -> Output {
+        Output {
+            exit,
+            timed_out,
+            ..Output::default()
+        }
+    }
+
+    #[test]
+    fn a_signal_is_a_crash_but_sigabrt_and_timeouts_are_not() {
+        assert!(ended(Exit::Signal(11), false).crashed());
+        assert!(!ended(Exit::Signal(6), false).crashed());
+        assert!(!ended(Exit::Signal(9), true).crashed());
+        assert!(!ended(Exit::Code(139), false).crashed());
+    }
+
+    #[test]
+    fn cut_output_states_what_was_cut_and_where() {
+        assert_eq!(Captured::whole("abc").cut(), 0);
+        assert_eq!(Captured::whole("ab\n").parts(), (&b"ab\n"[..], &b""[..]));
+        let captured = Captured {
+            bytes: b"ab\xff".to_vec(),
+            total: 10,
+            tail: 1,
+        };
+        assert_eq!(
+            (captured.cut(), captured.parts()),
+            (7, (&b"ab"[..], &b"\xff"[..]))
+        );
+        assert_eq!(captured.text(), "ab\n... 7 bytes cut ...\n\u{fffd}");
+        let wrong = Captured {
+            bytes: b"ab".to_vec(),
+            total: 1,
+            tail: 9,
+        };
+        assert_eq!(
+            (wrong.cut(), wrong.parts()),
+            (0, (&b""[..], &b"ab"[..])),
+            "a peer may send anything"
+        );
+    }
+
+    #[test]
+    fn windows_crashes_by_the_formula_of_v8() {
+        let crashed = |code: u32| {
+            Output {
+                exit: Exit::Code(code.cast_signed()),
+                ..Output::default()
+            }
+            .crashed()
+        };
+        assert_eq!(
+            [0xC000_0005, 0x8000_0003, 0xC000_00FD].map(crashed),
+            [true; 3]
+        );
+        assert_eq!([0xC000_0409, 0xFFFF_FFFF, 3, 255].map(crashed), [false; 4]);
+        let violation = Exit::Code(0xC000_0005_u32.cast_signed());
+        assert_eq!(violation.to_string(), "exit code 3221225477 [C0000005]");
+    }
+
+    #[test]
+    fn a_signal_is_found_by_its_name() {
+        assert_eq!(Exit::from_signal_name("SIGBUS"), Some(Exit::Signal(7)));
+        assert_eq!(Exit::from_signal_name("SIGINFO"), None);
+    }
+}
