@@ -9,8 +9,8 @@ use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::{Outcome, Verdict};
 use serde::Serialize;
 
-use crate::format::sentence;
-use crate::printable::on_one_line;
+use crate::text::format::sentence;
+use crate::text::printable::on_one_line;
 
 pub use results::{NamedTest, Results, ResultsError, Seen, Telling};
 

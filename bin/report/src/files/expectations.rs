@@ -21,8 +21,8 @@ use flotilla_suites::{ListedEntry, ListedTest, TestPart, listed_key};
 
 use super::subtest_lines::EndedSubtests;
 use super::{ReportFile, outlook};
-use crate::context::Context;
-use crate::format::counted;
+use crate::results::context::Context;
+use crate::text::format::counted;
 
 /// The first line of a new list.
 const HEADING: &str = "# Tests that did not pass, written by runner --write-expectations.";

@@ -15,9 +15,9 @@ use flotilla_messages::{
 use serde::{Deserialize, Serialize};
 
 use super::ReportFile;
-use crate::context::Context;
-use crate::format::clause;
-use crate::slowest::Top;
+use crate::results::context::Context;
+use crate::results::slowest::Top;
+use crate::text::format::clause;
 
 /// Number of the largest runs that are kept (V8 13.8 indicators.py: TRACK_N_HEAVY_TESTS).
 const LARGEST: usize = 20;

@@ -9,10 +9,10 @@ use flotilla_messages::{
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestRerun, TestSuite};
 
 use super::ReportFile;
-use crate::context::Context;
-use crate::failure;
-use crate::format::clause;
-use crate::printable::printable;
+use crate::results::context::Context;
+use crate::results::failure;
+use crate::text::format::clause;
+use crate::text::printable::printable;
 
 /// A reporter that collects and writes the results.
 pub struct Junit {

@@ -4,14 +4,18 @@
 //! whole at the run's end, a [`ReportLog`] while the run goes on. A report that cannot be written never ends a run, but it
 //! becomes part of the conclusion.
 
+pub mod conformance;
 mod delivery;
 mod error;
 pub mod expectations;
+pub mod github;
 pub mod json;
 pub mod junit;
+pub mod keep;
 mod merging;
 pub mod regenerate;
 mod subtest_lines;
+pub mod tap;
 pub mod v8_logs;
 pub mod wptreport;
 
@@ -31,8 +35,8 @@ use flotilla_suites::{default_test_root, has_suite, is_google_test, suite_of_fil
 
 use self::delivery::{Delivery, Outlet, STALL_TIMEOUT, Sink, no_reader, open_pipe};
 pub use self::error::ReportError;
-use crate::format::counted;
-use crate::printable::on_one_line;
+use crate::text::format::counted;
+use crate::text::printable::on_one_line;
 
 /// The files of all reports of a run: each has its own, and the run's conclusion depends on whether all were written.
 #[derive(Debug)]

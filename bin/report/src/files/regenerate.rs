@@ -19,9 +19,9 @@ use flotilla_os::{Access, Destination, PathExt, ReadRoot, WriteRoot};
 
 use super::delivery::Delivery;
 use super::{ReportError, ReportFiles, is_protected, outlook};
-use crate::console::Console;
-use crate::context::Context;
-use crate::format::counted;
+use crate::results::context::Context;
+use crate::text::format::counted;
+use crate::text::stream::Console;
 
 /// A reporter that writes the files at the run's end, when all runs of their tests are known, and names them.
 pub struct Regenerate {

@@ -19,9 +19,9 @@ use flotilla_os::machine;
 use serde::Serialize;
 
 use super::{LineLog, ReportFile, ReportLog};
-use crate::failure;
-use crate::format::clause;
-use crate::printable::on_one_line;
+use crate::results::failure;
+use crate::text::format::clause;
+use crate::text::printable::on_one_line;
 
 /// A reporter that appends to a file.
 pub struct Completion {

@@ -6,13 +6,13 @@ use std::path::Path;
 use flotilla_messages::{Reporter, shell_words};
 
 use super::{AboutRun, HtmlReport, PageChange, PageChanges};
-use crate::conformance::Scorer;
-use crate::context::Context;
+use crate::console::matrix::Matrix;
 use crate::diff::{ChangedTest, Difference, NamedTest, Results, Seen};
-use crate::format::{clause, time};
-use crate::matrix::Matrix;
+use crate::files::conformance::Scorer;
+use crate::html::timeline::{Timeline, trace};
 use crate::record::{RecordError, RecordStore, RunReader, RunRef, RunState, os_string};
-use crate::timeline::{Timeline, trace};
+use crate::results::context::Context;
+use crate::text::format::{clause, time};
 
 /// The number of earlier runs that are read to tell since when tests fail.
 const MAX_EARLIER_RUNS: usize = 10;

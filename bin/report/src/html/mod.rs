@@ -8,6 +8,7 @@
 pub mod from_record;
 #[cfg(test)]
 mod tests;
+mod timeline;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
@@ -23,14 +24,15 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::conformance::{Score, Scorer, Scores, directories, editions, features};
-use crate::context::Context;
-use crate::format::{counted, sentence};
-use crate::matrix::{Cell, Matrix};
-use crate::printable::{on_one_line, printable};
+use crate::console::matrix::{Cell, Matrix};
+use crate::files::conformance::{Score, Scorer, Scores, directories, editions, features};
+use crate::html::timeline::{Span, Timeline, Track, TrackMark};
 use crate::record::RunState;
-use crate::timeline::{Span, Timeline, Track, TrackMark};
-use crate::{ending, failure};
+use crate::results::context::Context;
+use crate::results::failure;
+use crate::results::summary::summary_line;
+use crate::text::format::{counted, sentence};
+use crate::text::printable::{on_one_line, printable};
 
 /// Bytes for the evidence of failures. With the next one, it keeps 80,000 tests below 15 MB even if all fail.
 const FOR_EVIDENCE: usize = 3_000_000;
@@ -643,7 +645,7 @@ pub fn document(data: &impl Serialize, end: Option<&RunEnd>) -> String {
         format!(
             "{}. {}",
             end.conclusion().headline(),
-            ending::summary_line(&end.summary)
+            summary_line(&end.summary)
         )
     });
     format!(

@@ -9,11 +9,11 @@ use flotilla_messages::{
 use insta::assert_snapshot;
 
 use super::{AboutRun, HtmlReport};
-use crate::context::Context;
+use crate::html::timeline::{Timeline, trace};
 use crate::record::RunState;
+use crate::results::context::Context;
 use crate::tests::reporters::Known;
 use crate::tests::{self, finished, peer, placement, report};
-use crate::timeline::{Timeline, trace};
 
 fn timeline() -> Timeline {
     Timeline::new("here".into(), None)

@@ -11,7 +11,7 @@ use super::form::{CountsForm, EventLine, LineBody, TestForm, TestKey, micros};
 use super::lines::LogCost;
 use super::reader::{RunReader, RunState};
 use super::store::RecordStore;
-use crate::format::clause;
+use crate::text::format::clause;
 
 /// Adds a copy of a log to a store, and returns its number there.
 ///

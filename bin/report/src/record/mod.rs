@@ -8,6 +8,7 @@ mod form;
 mod lines;
 mod merge;
 mod reader;
+mod rerun;
 mod secrets;
 mod store;
 mod writer;
@@ -19,6 +20,7 @@ pub use form::run::{OptionValues, RequestForm, RerunForm, RunBrief, RunInfo, Sha
 pub use form::{os_string, text_of};
 pub use merge::{import, merge};
 pub use reader::{RecordedCases, RunReader, RunState};
+pub use rerun::Rerun;
 pub use secrets::Secrets;
 pub use store::{RecordFile, RecordStore, RunRef, export};
 pub use writer::{Encoder, LogTail, LogWriter, RunFacts};

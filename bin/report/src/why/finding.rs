@@ -11,8 +11,8 @@ use serde::Serialize;
 
 use super::trail::{MachineParts, TimeSpent, TrailStep, Trails};
 use super::{Sheet, machine, time};
-use crate::ending::SubtestCounts;
-use crate::format::clause;
+use crate::results::summary::SubtestCounts;
+use crate::text::format::clause;
 
 const SKIPPED: &str = "SKIPPED";
 const NO_VERDICT: &str = "NO VERDICT";

@@ -17,7 +17,7 @@ use flotilla_suites::{Cause, InstanceProvenance, MatchedRule, Provenance};
 use serde::Serialize;
 use trail::MachineParts;
 
-use crate::format::{clause, date, seconds};
+use crate::text::format::{clause, date, seconds};
 
 /// The most instances with details, and the most with a line. `--json` has all.
 const MAX_DETAILED: usize = 4;

@@ -12,8 +12,8 @@ use flotilla_messages::{
 use serde::Serialize;
 
 use super::{Sheet, grouped, machine, some_of, time};
-use crate::console::Console;
-use crate::format::bytes;
+use crate::text::format::bytes;
+use crate::text::stream::Console;
 
 /// Follows the tests of a run. It keeps only those that are under way.
 #[derive(Debug, Default)]

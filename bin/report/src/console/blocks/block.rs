@@ -1,0 +1,508 @@
+//! The text of one failure: what failed, why, where, and what to do next. Each of these is said once.
+
+use annotate_snippets::{AnnotationKind, Group, Level, Renderer, Snippet};
+use flotilla_judge::hunks;
+use flotilla_messages::confinement::{PEERS_CONFINE, denial};
+use flotilla_messages::judge::COMMENTS_OF;
+use flotilla_messages::name::typed;
+use flotilla_messages::untrusted::with_bytes_shown;
+use flotilla_messages::{Judge, Outcome, Reason, SourceExcerpt, SourceLine, TestName, TestReport};
+
+use super::printed::{Printed, relative};
+use crate::results::context::{BlockCount, Context};
+use crate::results::failed_tests::{heading, joined};
+use crate::results::failure::{self, without_uncaught};
+use crate::text::format::{command_line, counted, sentence, shortened};
+use crate::text::stream::{Console, Style};
+
+/// The indentation of the lines below a heading.
+const INDENT: &str = "  ";
+/// The indentation of what a test has printed, and of frames.
+const QUOTED: &str = "    ";
+/// The number of lines of source before and after the failing one.
+const SOURCE_CONTEXT: usize = 2;
+/// The most lines of a message, of a stream, and of a difference.
+const MAX_LINES: usize = 20;
+/// The most columns of a line that a test has printed.
+const MAX_COLUMNS: usize = 400;
+
+/// A failure of some modes and variants of one file.
+pub(super) struct Block {
+    /// The word that heads the block.
+    pub(super) verdict: &'static str,
+    /// The attempt that stands for all.
+    attempt: TestReport,
+    names: Vec<TestName>,
+    /// Whether the others would show something else than that attempt.
+    outputs_differ: bool,
+    /// Sentences about the attempts and about earlier runs.
+    notes: Vec<String>,
+    /// The engine's own command.
+    command: Option<String>,
+}
+
+/// Returns the word that heads the block of an attempt at the test of `report`.
+pub(super) fn verdict(report: &TestReport, attempt: &TestReport) -> &'static str {
+    if report.refuted.as_deref() == Some(attempt) {
+        "DIFFERS"
+    } else if report.flaky() {
+        "FLAKY"
+    } else {
+        attempt.verdict().as_str()
+    }
+}
+
+/// Returns the output of a test that has ended as expected; nothing if it has printed nothing.
+pub(super) fn of_passed(report: &TestReport, context: &Context, console: &Console) -> String {
+    let streams = failure::streams(report, console);
+    if streams.is_empty() {
+        return streams;
+    }
+    let verdict = console.styled(Style::Good, report.verdict().as_str());
+    let name = context.typed_name(&report.name);
+    format!("{verdict}  {name}\n{streams}\n")
+}
+
+impl Block {
+    /// Creates the block of an attempt at the test of `report`. `novelty` says whether the failure is new.
+    pub(super) fn new(
+        report: &TestReport,
+        attempt: &TestReport,
+        novelty: Option<String>,
+        context: &Context,
+    ) -> Self {
+        let mut notes = notes(attempt);
+        if report.refuted.as_deref() == Some(attempt) {
+            notes.push(format!("The outcome was {} only there.", attempt.outcome));
+        } else if !report.earlier.is_empty() && !report.flaky() {
+            let attempts = report.attempts().map(|one| (&one.outcome, &one.place));
+            notes.push(format!("Attempts: {}.", joined(attempts)));
+        }
+        match attempt.comparison() {
+            Some(comparison) => notes.push(format!("Baseline: {comparison}.")),
+            None if report.as_expected => {}
+            None => notes.extend(novelty),
+        }
+        // This keeps the files of the command, which the record names along with the verdict.
+        let command = attempt
+            .case
+            .as_ref()
+            .map(|case| context.failed_command(case));
+        Self {
+            verdict: verdict(report, attempt),
+            attempt: attempt.clone(),
+            names: vec![attempt.name.clone()],
+            outputs_differ: false,
+            notes,
+            command: command.map(|bytes| with_bytes_shown(&bytes).into_owned()),
+        }
+    }
+
+    /// Adds another mode or variant that has failed alike.
+    pub(super) fn join(
+        &mut self,
+        report: &TestReport,
+        attempt: &TestReport,
+        context: &Context,
+        console: &Console,
+    ) {
+        if context.reported.is_repeated() {
+            return;
+        }
+        let other = Self::new(report, attempt, None, context);
+        self.outputs_differ |=
+            self.evidence(context, console).text != other.evidence(context, console).text;
+        self.names.push(attempt.name.clone());
+        self.names.sort();
+        // The first name stands for all, so that the text does not depend on which test has ended first.
+        if attempt.name < self.attempt.name {
+            self.attempt = other.attempt;
+            self.command = other.command;
+        }
+    }
+
+    /// Returns the name of the file's test.
+    pub(super) fn path(&self) -> String {
+        self.attempt.name.path()
+    }
+
+    /// Returns the key by which blocks are sorted.
+    pub(super) fn order(&self) -> (TestName, u32) {
+        (self.attempt.name.clone(), self.attempt.attempt)
+    }
+
+    /// Returns the lines of the block, and an empty one.
+    pub(super) fn text(&self, context: &Context, console: &Console) -> String {
+        let mut lines = self.evidence(context, console);
+        if lines.text.lines().count() > 1 {
+            lines.add_gap();
+        }
+        if self.outputs_differ {
+            let note = "Their outputs differ, and this is only that of the first.";
+            lines.add(INDENT, Style::Plain, note);
+        }
+        for note in &self.notes {
+            lines.add(INDENT, Style::Plain, note);
+        }
+        if let Some((label, command)) = self.next_step(context) {
+            // A command is never broken, so that it can be copied.
+            let label = console.styled(Style::Faint, label);
+            lines.text.push_str(&format!("{INDENT}{label} {command}\n"));
+        }
+        // At a terminal, one can ask for more. A log is all that remains of a job in CI.
+        if let Some(command) = &self.command
+            && (context.shows.command || console.columns().is_none())
+        {
+            lines.text.push_str(&format!("Command: {command}\n"));
+        }
+        let heading = heading(self.verdict, &self.names, console);
+        format!("{heading}\n{}\n\n", lines.text.trim_end())
+    }
+
+    /// Returns the message, and what supports it: the source or the difference, the frames, and the output.
+    fn evidence<'a>(&self, context: &Context, console: &'a Console) -> Lines<'a> {
+        let mut lines = Lines::new(console);
+        let attempt = &self.attempt;
+        let Reason { place, message } = self.reason();
+        let Some(output) = &attempt.output else {
+            lines.add_lines(
+                INDENT,
+                Style::Message,
+                relative(&message, &context.root).lines(),
+            );
+            return lines;
+        };
+        let source = output
+            .diagnosis
+            .as_ref()
+            .and_then(|found| found.source.as_ref());
+        let mut printed = Printed::new(output, &context.root);
+        let message =
+            printed.take_message(without_uncaught(&message), place.as_ref(), source.is_some());
+        let difference = attempt
+            .difference
+            .as_deref()
+            .filter(|_| attempt.outcome == Outcome::Fail);
+
+        if !difference.is_some_and(|difference| says_it_all(difference, &message)) {
+            lines.add_lines(INDENT, Style::Message, message.lines());
+        }
+        let is_in_expected =
+            |place: &SourceLine| difference.map(expected_file) == Some(&place.file);
+        if let Some(place) = place.filter(|place| !is_in_expected(place))
+            && (source.is_some() || !printed.has_frames())
+        {
+            lines.add_source(&place, source);
+        }
+        if let Some(difference) = difference {
+            lines.add_difference(difference);
+            let judge = attempt.case.as_ref().map(|case| &case.judge);
+            printed.drop_compared(
+                is_about_stderr(difference),
+                judge.is_some_and(Judge::needs_whole_output),
+            );
+        }
+
+        if context.shows.blocks != BlockCount::All {
+            lines.add_quoted("", &printed.stacks());
+            for (title, stream) in printed.streams() {
+                lines.add_quoted(&title, &stream);
+            }
+            return lines;
+        }
+        // The user has asked for the output, which is then shown as it is.
+        if context.shows.failed {
+            let subtests = failure::further_subtests(attempt).unwrap_or_default();
+            lines.add_lines(INDENT, Style::Message, subtests.lines());
+            lines
+                .text
+                .push_str(&failure::streams(attempt, lines.console));
+        }
+        if let Some(stacks) = output.stacks() {
+            lines
+                .text
+                .push_str(&format!("--- stacks ---\n{}\n", stacks.text));
+        }
+        lines
+    }
+
+    fn reason(&self) -> Reason {
+        let attempt = &self.attempt;
+        match (attempt.outcome, &attempt.case) {
+            (Outcome::Timeout, Some(case)) => {
+                let limit = case.timeout.as_secs_f64();
+                let why = attempt.why.as_deref().unwrap_or_default();
+                Reason::parse(&why.replacen(
+                    "the time limit",
+                    &format!("the time limit of {limit} s"),
+                    1,
+                ))
+            }
+            (Outcome::Pass, _) => Reason::parse("passed unexpectedly"),
+            _ => attempt.reason().unwrap_or_else(|| Reason::parse("failed")),
+        }
+    }
+
+    /// Returns the command that helps most, with its label.
+    fn next_step(&self, context: &Context) -> Option<(&'static str, String)> {
+        let attempt = &self.attempt;
+        let case = attempt.case.as_ref()?;
+        if attempt.output.is_none() || context.test_command.is_empty() {
+            return None;
+        }
+        let (label, options) = match attempt.outcome {
+            Outcome::Pass | Outcome::Skip => return None,
+            Outcome::Fail if attempt.difference.is_some() && context.updates_expected => {
+                return None;
+            }
+            Outcome::Fail
+                if attempt.difference.as_deref().is_some_and(is_from_file)
+                    && is_about_lines(&self.reason().message) =>
+            {
+                ("To accept it:", &["--update"][..])
+            }
+            // The sandbox has no debugger.
+            Outcome::Crash | Outcome::Timeout if !context.is_sandboxed => {
+                ("Debug:", &["--debugger", "gdb --args"][..])
+            }
+            _ => ("Debug:", &["--no-capture"][..]),
+        };
+        // A debugger takes one test. The other commands may as well run both modes of a file.
+        let name = if attempt.name.variant == "default" && !options.contains(&"--debugger") {
+            typed(&attempt.name.path()).into_owned()
+        } else {
+            context.typed_name(&attempt.name)
+        };
+        let mut words = vec![name];
+        words.extend(options.iter().copied().map(String::from));
+        words.extend(failure::seed_option(
+            &context.test_command,
+            case.random_seed,
+        ));
+        let words = command_line(words);
+        Some((label, format!("{} {words}", context.test_command)))
+    }
+}
+
+/// Returns the sentences about an attempt's expectation, its files and its machine.
+fn notes(attempt: &TestReport) -> Vec<String> {
+    let mut notes = Vec::new();
+    if let Some(expectation) = attempt.case.as_ref().map(|case| &case.expectation)
+        && (expectation.outcomes != [Outcome::Pass] || expectation.reason.is_some())
+    {
+        let outcomes = failure::names(&expectation.outcomes);
+        let rule = expectation.reason.as_deref().unwrap_or_default();
+        // A test that cannot be judged counts against the run even if it is expected to fail.
+        let note = if expectation.allows(attempt.outcome) {
+            format!("Expected {outcomes}, but for another reason. {rule}")
+        } else if rule.contains(&outcomes) {
+            rule.to_owned()
+        } else {
+            format!("Expected {outcomes}. {rule}")
+        };
+        notes.push(note.trim_end().to_owned());
+    }
+    notes.extend(attempt.doubt().map(|doubt| format!("Doubtful: {doubt}")));
+    notes.extend(
+        attempt
+            .changed
+            .note()
+            .map(|note| sentence(&format!("It {note}"))),
+    );
+    if let Some(peer) = attempt.place.peer() {
+        notes.push(format!("Ran on {peer}."));
+        if let Some(error) = attempt.output.as_ref().and_then(denial) {
+            notes.push(format!(
+                "It got {error}: {PEERS_CONFINE}. --no-network runs it here."
+            ));
+        }
+    }
+    notes
+}
+
+/// Whether a message only says at which line the output leaves its expected file.
+fn is_about_lines(message: &str) -> bool {
+    message.starts_with("line ")
+        || message.starts_with("unexpected line ")
+        || message.contains(" ends after line ")
+}
+
+/// Whether a message only quotes the start of a difference, and the eye can see what differs there.
+fn says_it_all(difference: &str, message: &str) -> bool {
+    let first = |sign| {
+        hunks(difference)
+            .find_map(|line| line.strip_prefix(sign))
+            .unwrap_or_default()
+    };
+    let [expected, actual] = ['-', '+'].map(first);
+    let is_whole = expected.len().max(actual.len()) < MAX_COLUMNS / 2;
+    is_about_lines(message) && is_whole && expected.trim() != actual.trim()
+}
+
+/// Returns the file that a difference names in its second line. The first one is a title.
+fn expected_file(difference: &str) -> &str {
+    let line = difference.lines().nth(1).unwrap_or_default();
+    line.trim_start_matches("--- ")
+}
+
+/// Whether a difference is that from a file, which `--update` can write.
+fn is_from_file(difference: &str) -> bool {
+    !expected_file(difference).starts_with(COMMENTS_OF)
+}
+
+fn is_about_stderr(difference: &str) -> bool {
+    difference
+        .lines()
+        .nth(2)
+        .is_some_and(|side| side.contains("stderr"))
+}
+
+/// The lines below the heading of a block.
+struct Lines<'a> {
+    console: &'a Console,
+    text: String,
+}
+
+impl<'a> Lines<'a> {
+    fn new(console: &'a Console) -> Self {
+        Self {
+            console,
+            text: String::new(),
+        }
+    }
+
+    /// Adds a line, broken between words where the terminal ends.
+    fn add(&mut self, indent: &str, style: Style, line: &str) {
+        for row in self.console.wrapped(indent, line).lines() {
+            self.text.push_str(&self.console.styled(style, row));
+            self.text.push('\n');
+        }
+    }
+
+    /// Adds an empty line between two parts.
+    fn add_gap(&mut self) {
+        if !self.text.is_empty() && !self.text.ends_with("\n\n") {
+            self.text.push('\n');
+        }
+    }
+
+    /// Adds the first and the last of some lines that a test has chosen, and says how many are left out.
+    fn add_lines<'l>(&mut self, indent: &str, style: Style, lines: impl Iterator<Item = &'l str>) {
+        let lines = Vec::from_iter(lines);
+        let left_out = MAX_LINES / 2..lines.len().saturating_sub(MAX_LINES / 2);
+        for (index, line) in lines.iter().enumerate() {
+            if left_out.len() < 2 || !left_out.contains(&index) {
+                self.add(indent, style, &shortened(line, MAX_COLUMNS));
+            } else if index == left_out.start {
+                let note = format!(
+                    "... {} lines; --show-output=failed shows more",
+                    left_out.len()
+                );
+                self.add(indent, Style::Faint, &note);
+            }
+        }
+    }
+
+    /// Adds lines of a test or of a debugger below a title, if there are any.
+    fn add_quoted(&mut self, title: &str, lines: &[String]) {
+        if !lines.is_empty() {
+            self.add_gap();
+            self.add(INDENT, Style::Faint, title);
+            self.add_lines(QUOTED, Style::Plain, lines.iter().map(String::as_str));
+        }
+    }
+
+    /// Adds `FILE:LINE`, and the lines around it if they are known.
+    fn add_source(&mut self, place: &SourceLine, source: Option<&SourceExcerpt>) {
+        let excerpt = source.and_then(|source| excerpt(source, place.line, self.console));
+        if excerpt.is_some() {
+            self.add_gap();
+        }
+        self.add(INDENT, Style::Place, &place.to_string());
+        self.text
+            .push_str(&textwrap::indent(&excerpt.unwrap_or_default(), INDENT));
+    }
+
+    /// Adds the start of a unified difference. Long runs of like lines are cut, so that both sides are in it.
+    fn add_difference(&mut self, difference: &str) {
+        let stream = if is_about_stderr(difference) {
+            "stderr"
+        } else {
+            "the output"
+        };
+        let title = format!(
+            "{stream} (+) differs from {} (-)",
+            expected_file(difference)
+        );
+        let style = if self.text.is_empty() {
+            Style::Message
+        } else {
+            Style::Faint
+        };
+        self.add_gap();
+        self.add(INDENT, style, &title);
+
+        let lines = Vec::from_iter(hunks(difference));
+        let mut shown = 0;
+        for run in lines.chunk_by(|one, next| one.get(..1) == next.get(..1)) {
+            if shown >= MAX_LINES {
+                break;
+            }
+            let style = match run[0].get(..1) {
+                Some("-") => Style::Bad,
+                Some("+") => Style::Good,
+                Some("@") => Style::Faint,
+                _ => Style::Plain,
+            };
+            for line in run.iter().take(MAX_LINES / 2) {
+                self.add(QUOTED, style, &shortened(line, MAX_COLUMNS));
+                shown += 1;
+            }
+            if run.len() > MAX_LINES / 2 {
+                self.add(QUOTED, style, "...");
+            }
+        }
+        if let more @ 1.. = lines.len() - shown {
+            let note = format!("Left out: {}; --html=FILE has all.", counted(more, "line"));
+            self.add(QUOTED, Style::Faint, &note);
+        }
+    }
+}
+
+/// Draws a line of source with its neighbours. `None` if the excerpt lacks that line.
+fn excerpt(source: &SourceExcerpt, line: usize, console: &Console) -> Option<String> {
+    let width = console.columns().unwrap_or(MAX_COLUMNS);
+    // The library cuts no line within the part that is marked.
+    let gutter = format!("{INDENT}{} | ", line.saturating_add(SOURCE_CONTEXT)).len();
+    let mut lines = Vec::new();
+    for line in source.text.split('\n') {
+        let line = line.replace('\t', "    ");
+        lines.push(shortened(&line, width.saturating_sub(gutter)).into_owned());
+    }
+    let index = line.checked_sub(source.first_line)?;
+    let failing = lines.get(index)?;
+    let first = index.saturating_sub(SOURCE_CONTEXT);
+    let text = lines[first..lines.len().min(index + SOURCE_CONTEXT + 1)].join("\n");
+    let start: usize = lines[first..index].iter().map(|line| line.len() + 1).sum();
+    let code = start + failing.len() - failing.trim_start().len()..start + failing.len();
+
+    let snippet = Snippet::source(text.as_str())
+        .line_start(source.first_line + first)
+        .fold(false)
+        .annotation(AnnotationKind::Primary.span(code));
+    let renderer = if console.color() {
+        Renderer::styled()
+    } else {
+        Renderer::plain()
+    };
+    let group = Group::with_level(Level::ERROR).element(snippet);
+    let drawn = renderer.term_width(2 * MAX_COLUMNS).render(&[group]);
+    // The first line has only the gutter, and so has the last one.
+    let (_, drawn) = drawn.split_once('\n')?;
+    let (code, last) = drawn.rsplit_once('\n')?;
+    Some(if last.contains('^') {
+        format!("{drawn}\n")
+    } else {
+        format!("{code}\n")
+    })
+}

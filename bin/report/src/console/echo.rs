@@ -1,0 +1,168 @@
+//! Shows tests while they run: their commands with `-v`, and with `--no-capture` what they print.
+
+use std::io::{self, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+
+use flotilla_messages::{
+    Captured, Cases, Event, EventKind, OutputViewer, PrintedTo, Reporter, RunStatus, TestName,
+    TestReport,
+};
+
+use crate::results::context::Context;
+use crate::text::printable::{CommandBreaker, is_in_github_actions, printable};
+use crate::text::stream::Console;
+
+/// A reporter that prints the command of each test that starts.
+pub struct Commands {
+    console: Console,
+    context: Context,
+    cases: Arc<dyn Cases>,
+}
+
+impl Commands {
+    /// Creates a reporter that writes to `console` and gets the started tests from `cases`.
+    pub fn new(console: Console, context: Context, cases: Arc<dyn Cases>) -> Self {
+        Self {
+            console,
+            context,
+            cases,
+        }
+    }
+}
+
+impl Reporter for Commands {
+    fn event(&mut self, event: &Event) {
+        if let EventKind::Started { test, .. } = &event.kind
+            && let Ok(case) = self.cases.case(*test)
+        {
+            let mut line = b"# ".to_vec();
+            line.extend(self.context.command(&case));
+            line.push(b'\n');
+            self.console.write(&line);
+        }
+    }
+}
+
+/// Passes what tests print on to this process's own streams, below a heading for each test. Nothing is changed but what
+/// GitHub Actions would obey, and the control sequences of a tree that is not trusted.
+#[derive(Debug)]
+pub struct PassOn {
+    /// Whether the tests may control the terminal.
+    is_trusted: bool,
+    /// Whether the last line has no end yet.
+    in_line: AtomicBool,
+    /// Whether the test has printed control sequences: its colours must end with it.
+    colored: AtomicBool,
+    /// For standard output and standard error, if GitHub Actions reads them.
+    github: Option<[Mutex<CommandBreaker>; 2]>,
+}
+
+impl PassOn {
+    /// Creates a viewer for the tests of a tree that `is_trusted`, or is not.
+    pub fn new(is_trusted: bool) -> Self {
+        let github = is_in_github_actions().then(Default::default);
+        Self {
+            is_trusted,
+            in_line: AtomicBool::default(),
+            colored: AtomicBool::default(),
+            github,
+        }
+    }
+
+    fn write(&self, to: PrintedTo, bytes: &[u8]) {
+        let broken = self.github.as_ref().map(|[stdout, stderr]| {
+            let stream = if to == PrintedTo::Stdout {
+                stdout
+            } else {
+                stderr
+            };
+            flotilla_os::lock(stream).pass(bytes)
+        });
+        let bytes = broken.as_deref().unwrap_or(bytes);
+        // The reader may be gone. The run continues, as without this option.
+        let _ = match to {
+            PrintedTo::Stdout => io::stdout()
+                .write_all(bytes)
+                .and_then(|()| io::stdout().flush()),
+            PrintedTo::Stderr => io::stderr().write_all(bytes),
+        };
+        if bytes.contains(&b'\x1b') {
+            self.colored.store(true, Ordering::Relaxed);
+        }
+        if let Some(last) = bytes.last() {
+            self.in_line.store(*last != b'\n', Ordering::Relaxed);
+        }
+    }
+}
+
+impl OutputViewer for PassOn {
+    fn starts(&self, test: &TestName) {
+        let heading = format!("=== {test} ===");
+        self.write(
+            PrintedTo::Stdout,
+            format!("{}\n", printable(heading.as_bytes(), false)).as_bytes(),
+        );
+    }
+
+    fn prints(&self, to: PrintedTo, bytes: &[u8]) {
+        if self.is_trusted {
+            self.write(to, bytes);
+        } else {
+            self.write(to, printable(bytes, true).as_bytes());
+        }
+    }
+
+    fn ends(&self) {
+        if self.colored.swap(false, Ordering::Relaxed) {
+            let _ = io::stdout().write_all(b"\x1b[0m");
+        }
+        if self.in_line.load(Ordering::Relaxed) {
+            self.write(PrintedTo::Stdout, b"\n");
+        }
+    }
+}
+
+/// A reporter that tells another one nothing of what tests printed.
+pub struct WithoutOutput(pub Box<dyn Reporter>);
+
+impl Reporter for WithoutOutput {
+    fn event(&mut self, event: &Event) {
+        let kind = match &event.kind {
+            EventKind::Finished(report) => EventKind::Finished(Box::new(without_output(report))),
+            EventKind::Rerun(report) => EventKind::Rerun(Box::new(without_output(report))),
+            _ => {
+                self.0.event(event);
+                return;
+            }
+        };
+        self.0.event(&Event {
+            at: event.at,
+            elapsed: event.elapsed,
+            stats: event.stats,
+            kind,
+        });
+    }
+
+    fn wants_ticks(&self) -> bool {
+        self.0.wants_ticks()
+    }
+
+    fn tick(&mut self, status: &RunStatus) {
+        self.0.tick(status);
+    }
+}
+
+fn without_output(report: &TestReport) -> TestReport {
+    let mut report = report.clone();
+    report.earlier.iter_mut().for_each(drop_streams);
+    drop_streams(&mut report);
+    report
+}
+
+fn drop_streams(report: &mut TestReport) {
+    if let Some(output) = &mut report.output {
+        output.stdout = Captured::default();
+        output.stderr = Captured::default();
+    }
+}

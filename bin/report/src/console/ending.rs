@@ -1,0 +1,677 @@
+//! The last lines of a run, the same in every style: the tests that failed, were flaky or have no verdict, where tests
+//! ran, and the counts.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use flotilla_messages::{
+    Cases, Comparison, Event, EventKind, FlakyTest, PeerShare, Reporter, RunEnd, StopReason,
+    Summary, TestName, TestReport, Warmth,
+};
+
+use crate::record::Rerun;
+use crate::results::context::{BlockCount, Context};
+use crate::results::failed_tests::{FailedTests, joined};
+use crate::results::failure::seed_option;
+use crate::results::summary::{SubtestCounts, summary_line};
+use crate::text::format::{bytes, clause, counted};
+use crate::text::printable::on_one_line;
+use crate::text::stream::{Console, Style};
+
+/// Maximum number of tests that are named in each list but that of failures.
+const MAX_NAMED: usize = 10;
+
+/// The most blocks that are still in sight when a short run ends.
+const BLOCKS_IN_SIGHT: usize = 2;
+/// In a longer run, lines of progress may have pushed the blocks out of sight.
+const SHORT_RUN: Duration = Duration::from_secs(60);
+
+/// A reporter that prints the last lines of a run.
+pub struct Ending {
+    console: Console,
+    cases: Arc<dyn Cases>,
+    /// The failed tests; `None` if failures are not listed.
+    failed: Option<FailedTests>,
+    /// Whether it leaves out what blocks have said, and what is only of interest on request.
+    is_brief: bool,
+    /// Whether the failures have gone to a list of known ones.
+    writes_list: bool,
+    /// Whether the run has accepted the outputs of its failures.
+    updates_expected: bool,
+    /// How to run the failed tests again, if that is known.
+    rerun: Option<Rerun>,
+    skips: Skips,
+    /// The lines of the first tests that left processes behind.
+    leaks: Vec<String>,
+    /// The lines of the first tests that rest on changed files.
+    changed: Vec<String>,
+    /// The number of further such tests.
+    more_changed: u64,
+    /// The line of the first test that ended as expected only in a warm engine.
+    refuted: Option<String>,
+    /// The number of failures for each result of comparing them with the baseline.
+    compared: BTreeMap<Comparison, u64>,
+    /// The word that selected the tests, if it is only a part of their names.
+    name_part: Option<String>,
+    subtests: SubtestCounts,
+}
+
+impl Ending {
+    /// Creates a reporter that writes to `console`. `cases` names the tests without a verdict. One that `is_brief` follows
+    /// one of our own styles. `rerun` tells how to run the failed tests again.
+    pub fn new(
+        console: Console,
+        cases: Arc<dyn Cases>,
+        context: &Context,
+        is_brief: bool,
+        rerun: Option<Rerun>,
+    ) -> Self {
+        // The failures of repeated tests are summed up by another reporter.
+        let failed = (!context.reported.is_repeated()).then(FailedTests::default);
+        Self {
+            console,
+            cases,
+            failed,
+            is_brief,
+            writes_list: context.shows.blocks == BlockCount::None,
+            updates_expected: context.updates_expected,
+            rerun,
+            skips: Skips::default(),
+            leaks: Vec::new(),
+            changed: Vec::new(),
+            more_changed: 0,
+            refuted: None,
+            compared: BTreeMap::new(),
+            name_part: None,
+            subtests: SubtestCounts::default(),
+        }
+    }
+
+    fn end(&mut self, end: &RunEnd) {
+        let mut lines = self.failures(end);
+        let mut flaky: Vec<&FlakyTest> = end.flaky.iter().collect();
+        flaky.sort_by(|a, b| a.name.cmp(&b.name));
+        lines.extend(flaky.into_iter().take(MAX_NAMED).map(flaky_line));
+        if let more @ 1.. = end.flaky.len().saturating_sub(MAX_NAMED) {
+            lines.push(format!("  ... and {more} more flaky"));
+        }
+        let counts = &end.summary.counts;
+        if !self.is_brief || counts.skipped == counts.finished() {
+            lines.extend(self.skips.lines());
+        }
+        lines.append(&mut self.leaks);
+        if let more @ 1.. = counts.leaked.saturating_sub(MAX_NAMED as u64) {
+            lines.push(format!("  ... and {more} more leaked"));
+        }
+        lines.append(&mut self.changed);
+        if let more @ 1.. = self.more_changed {
+            lines.push(format!("  ... and {more} more with changed files"));
+        }
+        if !self.compared.is_empty() {
+            let counts = self
+                .compared
+                .iter()
+                .map(|(comparison, count)| format!("{count} {comparison}"));
+            lines.push(format!(
+                "Failures compared with the baseline: {}.",
+                Vec::from_iter(counts).join("; ")
+            ));
+        }
+        lines.extend(self.without_verdict(end));
+        lines.extend(places(end));
+        lines.extend(self.refuted.take());
+        lines.extend(
+            end.omissions
+                .iter()
+                .map(|omission| format!("Left out: {}", on_one_line(&omission.reason))),
+        );
+        lines.extend(notes(&end.summary));
+        lines.extend(self.again(end));
+        lines.extend(self.subtests.line());
+        for line in &lines {
+            self.console.line(line);
+        }
+        let conclusion = end.conclusion();
+        let mut last = summary_line(&end.summary);
+        // The counts alone would look like those of a run that passed.
+        if !conclusion.is_passed()
+            && end.summary.counts.unexpected == 0
+            && end.summary.stopped.is_none()
+            && end.summary.counts.finished() > 0
+        {
+            last = format!("{last}. {}.", conclusion.headline());
+        }
+        if let Some(word) = &self.name_part {
+            last = format!("{last} [only names with '{}']", on_one_line(word));
+        }
+        let style = if conclusion.is_passed() {
+            Style::Good
+        } else {
+            Style::Message
+        };
+        let last = self.console.styled(style, &self.console.wrapped("", &last));
+        self.console.line(&last);
+    }
+
+    /// Returns the causes of many failures, or a line for each of a few, unless their blocks are still in sight.
+    fn failures(&self, end: &RunEnd) -> Vec<String> {
+        let Some(failed) = &self.failed else {
+            return Vec::new();
+        };
+        let mut lines = if failed.are_many() {
+            failed.causes(&self.console)
+        } else if self.is_brief {
+            let headings = failed.headings(&self.console);
+            let are_in_sight = headings.len() <= BLOCKS_IN_SIGHT && end.summary.elapsed < SHORT_RUN;
+            if are_in_sight || self.writes_list || headings.is_empty() {
+                return Vec::new();
+            }
+            headings
+        } else {
+            let tests = failed.iter();
+            return tests
+                .map(|(name, why)| format!("  {name}: {why}"))
+                .collect();
+        };
+        lines.push(String::new());
+        lines
+    }
+
+    /// Returns how to see all failed tests, if there are many, and how to run them again.
+    fn again(&self, end: &RunEnd) -> Vec<String> {
+        if self.writes_list || self.updates_expected {
+            return Vec::new();
+        }
+        let Some(failed) = &self.failed else {
+            return Vec::new();
+        };
+        let mut lines = Vec::new();
+        if failed.are_many() {
+            lines.push(
+                match self.rerun.as_ref().and_then(|rerun| rerun.page.as_ref()) {
+                    Some(page) => format!("See all in the browser: {page}"),
+                    None => "--html=FILE writes a page with all failures.".into(),
+                },
+            );
+        }
+        let Some(rerun) = &self.rerun else {
+            return lines;
+        };
+        let tests = match (failed.count(), end.flaky.len()) {
+            (0, 0) => return Vec::new(),
+            _ if end.summary.is_partial() => "all tests that failed or did not run".to_owned(),
+            _ if !rerun.is_exact => "all tests that failed when they last ran".to_owned(),
+            (1, 0) => "the failure".to_owned(),
+            (failed, 0) => format!("the {failed} failures"),
+            (0, 1) => "the flaky test".to_owned(),
+            (0, flaky) => format!("the {flaky} flaky tests"),
+            (failed, flaky) => format!("the {} failed and flaky tests", failed + flaky),
+        };
+        let command = rerun.command_for(failed.count());
+        let seed = clause(" ", seed_option(command, failed.seed()), "");
+        lines.push(format!("Rerun {tests}: {command}{seed}"));
+        lines
+    }
+
+    /// Returns the first tests without a verdict, below a heading with the reason.
+    fn without_verdict(&self, end: &RunEnd) -> Vec<String> {
+        let reason = match end.summary.stopped {
+            Some(reason) if !end.not_run.is_empty() => reason,
+            _ => return Vec::new(),
+        };
+        let tests = if end.not_run.len() == 1 {
+            "1 test has"
+        } else {
+            &format!("{} tests have", end.not_run.len())
+        };
+        let mut lines = vec![format!("{tests} no verdict ({reason}):")];
+        let others = end
+            .not_run
+            .iter()
+            .copied()
+            .filter(|&id| end.infra_error(id).is_none());
+        let tests = end
+            .infra_errors
+            .iter()
+            .map(|error| error.test)
+            .chain(others);
+        lines.extend(tests.take(MAX_NAMED).map(|id| match end.infra_error(id) {
+            Some(error) => format!("  {}: {error}", self.cases.name(id)),
+            None => format!("  {}", self.cases.name(id)),
+        }));
+        if let more @ 1.. = end.not_run.len().saturating_sub(MAX_NAMED) {
+            lines.push(format!("  ... and {more} more"));
+        }
+        lines
+    }
+}
+
+impl Reporter for Ending {
+    fn event(&mut self, event: &Event) {
+        if let EventKind::Finished(report) = &event.kind {
+            self.skips.note(report);
+            self.subtests.note(report);
+            if let Some(comparison) = report.comparison() {
+                *self.compared.entry(comparison).or_default() += 1;
+            }
+            if self.refuted.is_none() && report.attempts().any(|it| it.has_warmth(Warmth::Refuted))
+            {
+                self.refuted = Some(format!(
+                    "Warm running was ended: {} ended as expected there, but not in a process of its own. Other warm verdicts may be wrong too.",
+                    report.name
+                ));
+            }
+            if let Some(note) = report.changed_note() {
+                if self.changed.len() < MAX_NAMED {
+                    self.changed
+                        .push(format!("  {}: {}: {note}", report.name, report.verdict()));
+                } else {
+                    self.more_changed += 1;
+                }
+            }
+            if self.leaks.len() < MAX_NAMED
+                && let Some(left) = report.leftovers()
+            {
+                self.leaks
+                    .push(format!("  {}: LEAK: left behind: {left}", report.name));
+            }
+        }
+        match (&event.kind, &mut self.failed) {
+            (EventKind::Finished(report), Some(failed)) => failed.note(report),
+            (EventKind::RunStarted(header), _) => self.name_part.clone_from(&header.name_part),
+            (EventKind::RunFinished(end), _) => self.end(end),
+            _ => {}
+        }
+    }
+}
+
+/// Returns sentences that explain the counts or the exit code.
+fn notes(summary: &Summary) -> Vec<String> {
+    let Summary {
+        counts,
+        timeout_fails,
+        stopped,
+        ..
+    } = summary;
+    let mut notes = Vec::new();
+    if counts.flaky_failures > 0 && counts.unexpected == 0 {
+        notes.push("Flaky tests count as failures (unless --flaky=pass is given).".to_owned());
+    }
+    if *stopped == Some(StopReason::TotalTimeout) && summary.is_partial() && !timeout_fails {
+        notes.push(
+            "Tests cut off by --total-timeout-sec do not count as failures in V8's trees, or once \
+             --until-fail has run every test."
+                .into(),
+        );
+    }
+    if counts.doubtful > 0 {
+        let doubtful = counts.doubtful;
+        let are = if counts.doubtful == 1 { "is" } else { "are" };
+        notes.push(format!(
+            "{doubtful} of the unexpected outcomes {are} doubtful: a rule that was not understood may apply."
+        ));
+    }
+    notes
+}
+
+/// Formats a flaky test for the list at a run's end: `  mjsunit/a (default): flaky: FAIL, then PASS`.
+fn flaky_line(test: &FlakyTest) -> String {
+    let attempts = test
+        .attempts
+        .iter()
+        .map(|(outcome, place)| (outcome, place));
+    format!("  {}: flaky: {}", test.name, joined(attempts))
+}
+
+/// More peers than this with the same fate share a line.
+const MAX_SINGLE_PEERS: usize = 3;
+
+/// Formats `12 tests ran on this machine, 30 on 10.0.0.7 (4.0 MB sent).`, and a line for each peer that was not used,
+/// or not to the end. `None` if no peer was dialled.
+pub fn places(end: &RunEnd) -> Option<String> {
+    let anywhere = |peer: &PeerShare| peer.tests > 0 || peer.sent.is_some();
+    if !end.peers.values().any(|peer| peer.asked || anywhere(peer)) {
+        return None;
+    }
+    let there = end.peers.values().map(|peer| peer.tests).sum();
+    let here = end.summary.counts.finished().saturating_sub(there);
+    let mut text = format!("{} ran on this machine", counted(here, "test"));
+    for (name, peer) in end.peers.iter().filter(|(_, peer)| anywhere(peer)) {
+        let sent = match peer.sent {
+            Some(0) => " (nothing sent)".to_owned(),
+            Some(sent) => format!(" ({} sent)", bytes(sent)),
+            None => String::new(),
+        };
+        text.push_str(&format!(", {} on {name}{sent}", peer.tests));
+    }
+    text.push('.');
+    let fate = |peer: &PeerShare| match (
+        anywhere(peer),
+        peer.out.as_deref().map(|it| it.trim_end_matches('.')),
+    ) {
+        (false, reason) => Some(format!(
+            "not used: {}",
+            reason.unwrap_or("the run ended before it was ready")
+        )),
+        (true, reason) => Some(format!("used for only part of the run: {}", reason?)),
+    };
+    // The error that ends the run has said it.
+    let is_cause = |peer: &PeerShare| {
+        end.cause
+            .as_ref()
+            .zip(peer.out.as_ref())
+            .is_some_and(|(cause, out)| cause.contains(out))
+    };
+    let others = end.peers.iter().filter(|(_, peer)| !is_cause(peer));
+    let fates: Vec<_> = others
+        .filter_map(|(name, peer)| Some((name, fate(peer)?)))
+        .collect();
+    let mut counts = BTreeMap::<&str, usize>::new();
+    for (_, fate) in fates.iter() {
+        *counts.entry(fate).or_default() += 1;
+    }
+    for (name, fate) in &fates {
+        let stop = if fate.ends_with('?') { "" } else { "." };
+        match counts.get(fate.as_str()).copied() {
+            Some(..=MAX_SINGLE_PEERS) => text.push_str(&format!("\n{name} was {fate}{stop}")),
+            Some(count) => {
+                text.push_str(&format!(
+                    "\n{name} and {} others were {fate}{stop}",
+                    count - 1
+                ));
+                counts.remove(fate.as_str());
+            }
+            None => {}
+        }
+    }
+    Some(text)
+}
+
+/// Maximum number of reasons that are listed.
+const REASONS: usize = 10;
+
+/// The tests that skipped themselves.
+#[derive(Clone, Debug, Default)]
+struct Skips {
+    /// The number of tests for each reason, and the first of them.
+    by_reason: BTreeMap<String, (u64, TestName)>,
+}
+
+impl Skips {
+    /// Adds a test if it skipped itself.
+    pub fn note(&mut self, report: &TestReport) {
+        let Some(reason) = report.skip_reason() else {
+            return;
+        };
+        let (count, _) = self
+            .by_reason
+            .entry(reason.to_owned())
+            .or_insert_with(|| (0, report.name.clone()));
+        *count += 1;
+    }
+
+    /// Returns one line for each reason, the most frequent first: `  own/a (default): skipped: needs root`.
+    pub fn lines(&self) -> Vec<String> {
+        let mut all: Vec<_> = self.by_reason.iter().collect();
+        all.sort_by_key(|(_, (count, _))| std::cmp::Reverse(*count));
+        let line = |(reason, (count, first)): &(&String, &(u64, TestName))| match count {
+            1 => format!("  {first}: skipped: {reason}"),
+            many => format!("  {first} and {} more: skipped: {reason}", many - 1),
+        };
+        let mut lines: Vec<String> = all.iter().take(REASONS).map(line).collect();
+        if let more @ 1.. = all.len().saturating_sub(REASONS) {
+            lines.push(format!("  ... and tests with {more} more reasons"));
+        }
+        lines
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::num::NonZeroU64;
+
+    use flotilla_messages::{Counts, StopReason, Summary};
+
+    use super::*;
+
+    /// A run of 163 tests, of which 3 are known failures.
+    fn green() -> Summary {
+        Summary {
+            counts: Counts {
+                expected: 163,
+                failed_as_expected: 3,
+                ..Counts::default()
+            },
+            skipped: 9,
+            not_run: 0,
+            listing_complete: true,
+            stopped: None,
+            elapsed: Duration::from_millis(470),
+            timeout_fails: true,
+        }
+    }
+
+    /// Regression: the command for 3000 failures ended after 100 of them.
+    #[test]
+    fn the_command_runs_as_many_tests_as_its_label_says() {
+        let rerun = |limit| Rerun {
+            command: "limited".into(),
+            is_exact: true,
+            limit: NonZeroU64::new(limit),
+            unlimited: "unlimited".into(),
+            page: None,
+        };
+        for (limit, failed, expected) in [
+            (100, 99, "limited"),
+            (100, 100, "unlimited"),
+            (100, 3000, "unlimited"),
+            (0, 3000, "limited"),
+        ] {
+            assert_eq!(
+                rerun(limit).command_for(failed),
+                expected,
+                "{limit} {failed}"
+            );
+        }
+    }
+
+    #[test]
+    fn changes_of_the_exit_code_are_explained() {
+        let flaky = Counts {
+            expected: 5,
+            flaky: 2,
+            flaky_failures: 2,
+            ..Counts::default()
+        };
+        let summary = Summary {
+            counts: flaky,
+            ..green()
+        };
+        assert_eq!(
+            notes(&summary),
+            ["Flaky tests count as failures (unless --flaky=pass is given)."]
+        );
+        let cut_off = Summary {
+            stopped: Some(StopReason::TotalTimeout),
+            not_run: 2,
+            ..green()
+        };
+        assert!(notes(&cut_off).is_empty());
+        assert_eq!(
+            notes(&Summary {
+                timeout_fails: false,
+                ..cut_off
+            })
+            .len(),
+            1
+        );
+    }
+
+    /// Regression: the total timeout hid it, and in a V8 tree the run was green.
+    #[test]
+    fn an_infrastructure_error_counts_whatever_ends_the_run() {
+        let mut summary = Summary {
+            not_run: 3,
+            stopped: Some(StopReason::TotalTimeout),
+            ..green()
+        };
+        summary.counts.infra_errors = 1;
+        assert!(
+            summary_line(&summary).contains("1 infrastructure error, 2 not run (total timeout")
+        );
+        assert_eq!(RunEnd::new(summary).conclusion().exit_code, 5);
+    }
+
+    #[test]
+    fn the_summary_has_every_count_that_is_not_zero() {
+        let mut summary = green();
+        assert_eq!(
+            summary_line(&summary),
+            "172 tests: 160 passed, 3 known failures, 9 skipped (0.47 s)"
+        );
+        let unexpected = Counts {
+            unexpected: 5,
+            crashed: 1,
+            timed_out: 1,
+            passed_unexpectedly: 2,
+            ..summary.counts
+        };
+        summary.counts = Counts {
+            flaky: 4,
+            ..unexpected
+        };
+        assert_eq!(
+            summary_line(&summary),
+            "177 tests: 156 passed, 3 failed (1 crashed, 1 timed out), 2 passed unexpectedly, 4 flaky, \
+             3 known failures, 9 skipped (0.47 s)"
+        );
+    }
+
+    #[test]
+    fn the_summary_says_that_no_tests_ran_only_if_there_were_none() {
+        let none = Summary {
+            counts: Counts::default(),
+            ..green()
+        };
+        assert_eq!(
+            summary_line(&Summary { skipped: 0, ..none }),
+            "No tests ran (0.47 s)"
+        );
+        assert_eq!(summary_line(&none), "No tests ran: 9 skipped (0.47 s)");
+        let stopped = Summary {
+            not_run: 5,
+            stopped: Some(StopReason::Interrupted),
+            skipped: 0,
+            ..none
+        };
+        assert_eq!(
+            summary_line(&stopped),
+            "No test finished: 5 not run (interrupted) (0.47 s)"
+        );
+    }
+
+    #[test]
+    fn the_summary_of_a_partial_run_has_the_reason() {
+        let of = |stopped, not_run, listing_complete| {
+            let counts = Counts {
+                expected: 33,
+                unexpected: 100,
+                ..Counts::default()
+            };
+            let stopped = Some(stopped);
+            summary_line(&Summary {
+                counts,
+                skipped: 0,
+                stopped,
+                not_run,
+                listing_complete,
+                ..green()
+            })
+        };
+        assert_eq!(
+            of(StopReason::TooManyFailures(100), 3867, true),
+            "4000 tests: 33 passed, 100 failed, 3867 not run (stopped after 100 failures: --max-fail) \
+             (0.47 s)"
+        );
+        assert!(of(StopReason::Terminated, 7, false).contains("7 or more not run (terminated)"));
+        assert!(
+            of(StopReason::Broken, 0, false)
+                .contains("not all tests were listed (the run was aborted)")
+        );
+        assert!(of(StopReason::Interrupted, 0, true).ends_with("100 failed, interrupted (0.47 s)"));
+    }
+
+    fn end() -> RunEnd {
+        RunEnd::new(Summary {
+            counts: Counts::default(),
+            skipped: 0,
+            not_run: 0,
+            listing_complete: true,
+            stopped: None,
+            elapsed: Duration::ZERO,
+            timeout_fails: false,
+        })
+    }
+
+    #[test]
+    fn peers_are_summed_up_with_what_they_were_sent_and_why_not() {
+        let mut end = end();
+        assert_eq!(places(&end), None);
+        let out = |reason: &str| Some(reason.to_owned());
+        for (peer, asked, sent, out) in [
+            ("anna", true, Some(4_000_000), None),
+            ("bob", true, Some(0), out("its link is cut.")),
+            ("carl", true, None, out("it is full")),
+            ("dora", false, None, out("it does not trust this machine")),
+            ("emil", true, None, None),
+        ] {
+            end.peers.insert(
+                peer.into(),
+                PeerShare {
+                    tests: 0,
+                    asked,
+                    sent,
+                    out,
+                },
+            );
+        }
+        assert_eq!(
+            places(&end).unwrap(),
+            "0 tests ran on this machine, 0 on anna (4.0 MB sent), 0 on bob (nothing sent).\n\
+             bob was used for only part of the run: its link is cut.\n\
+             carl was not used: it is full.\n\
+             dora was not used: it does not trust this machine.\n\
+             emil was not used: the run ended before it was ready."
+        );
+    }
+
+    #[test]
+    fn many_peers_with_one_fate_share_a_line() {
+        let mut end = end();
+        let share = PeerShare {
+            asked: true,
+            out: Some("no queue".into()),
+            ..PeerShare::default()
+        };
+        end.peers
+            .extend((1..=8).map(|number| (format!("slurm-{number}"), share.clone())));
+        assert_eq!(
+            places(&end).unwrap(),
+            "0 tests ran on this machine.\nslurm-1 and 7 others were not used: no queue."
+        );
+    }
+
+    #[test]
+    fn a_run_too_short_for_peers_does_not_mention_them() {
+        let mut end = end();
+        end.peers.insert(
+            "bob".into(),
+            PeerShare {
+                out: Some("it is gone".into()),
+                ..PeerShare::default()
+            },
+        );
+        assert_eq!(places(&end), None);
+    }
+}

@@ -1,0 +1,159 @@
+//! The first lines of a run: what will run, `--report` and `--warn-unused`.
+
+use flotilla_messages::{BuildHeader, Event, EventKind, Forecast, Reporter, Rounds, RunHeader};
+
+use crate::text::format::clause;
+use crate::text::printable::on_one_line;
+use crate::text::stream::Console;
+
+/// The number of build options that are named without `--verbose`.
+const MAX_DETECTED: usize = 4;
+
+/// A reporter that prints the first lines of a run.
+pub struct Header {
+    console: Console,
+    quiet: bool,
+    is_brief: bool,
+}
+
+impl Header {
+    /// Creates a reporter that writes to `console`. A `quiet` one leaves out the builds, and keeps what options ask for.
+    /// One that `is_brief` has one line for each build.
+    pub fn new(console: Console, quiet: bool, is_brief: bool) -> Self {
+        Self {
+            console,
+            quiet,
+            is_brief,
+        }
+    }
+}
+
+impl Reporter for Header {
+    fn event(&mut self, event: &Event) {
+        if let EventKind::RunStarted(header) = &event.kind {
+            for line in lines(header, self.quiet, self.is_brief).iter() {
+                self.console.line(line);
+            }
+        }
+    }
+}
+
+fn lines(header: &RunHeader, quiet: bool, is_brief: bool) -> Vec<String> {
+    let mut lines = Vec::new();
+    if !quiet {
+        for one in &header.builds {
+            lines.extend(build(one, is_brief));
+        }
+    }
+    lines.extend(header.rounds.map(rounds));
+    lines.extend(header.shuffle.map(random_order));
+    lines.extend(overview(header));
+    lines
+}
+
+/// Formats what `--report` and `--warn-unused` found.
+pub fn overview(header: &RunHeader) -> Vec<String> {
+    let mut lines: Vec<String> = header.forecast.iter().flat_map(forecast).collect();
+    lines.extend(
+        header
+            .unused_rules
+            .iter()
+            .map(|rule| format!("Unused rule: {rule}")),
+    );
+    lines
+}
+
+/// Formats where the build was found, and then `Running tests for x64.release with out/build/d8; variants: default`. Where
+/// architecture and mode mean nothing, neither do variants, unless some were chosen.
+fn build(build: &BuildHeader, is_brief: bool) -> Vec<String> {
+    let mut lines = Vec::new();
+    if let Some(dir) = &build.build_dir
+        && (!is_brief || build.rules.is_some())
+    {
+        let detected = match build.detected.as_slice() {
+            [] => String::new(),
+            // The options that ask for the rules ask for details.
+            many if many.len() > MAX_DETECTED && build.rules.is_none() => {
+                format!(" ({} build options; -v lists them)", many.len())
+            }
+            detected => format!(" ({})", detected.join(", ")),
+        };
+        lines.push(format!("Build found: {}{detected}", dir.display()));
+    }
+    let BuildHeader {
+        product,
+        engine,
+        variants,
+        ..
+    } = build;
+    let of = clause(" for ", product.as_ref(), "");
+    let variants = match variants.as_slice() {
+        [only] if product.is_none() && only == "default" => String::new(),
+        variants => format!("; variants: {}", variants.join(", ")),
+    };
+    lines.push(format!("Running tests{of} with {engine}{variants}"));
+    lines.extend(build.rules.as_ref().map(|rules| format!("Rules: {rules}")));
+    lines
+}
+
+/// Says that a word was taken as a part of names.
+pub fn name_part(word: &str) -> String {
+    format!(
+        "Selected the tests whose names contain '{}'.",
+        on_one_line(word)
+    )
+}
+
+/// Says that the order is random, and how to repeat it.
+pub fn random_order(seed: u32) -> String {
+    format!("Tests start in random order; --shuffle={seed} repeats it.")
+}
+
+fn rounds(Rounds { count, seeds }: Rounds) -> String {
+    let times = count.map_or_else(|| "repeatedly".to_owned(), |count| format!("{count} times"));
+    let seeds = if seeds {
+        ", with a new seed each time"
+    } else {
+        ""
+    };
+    format!("Each test runs {times}{seeds}.")
+}
+
+/// Formats the lines of `--report`: one per kind of test, ordered by the text. Kinds without a test are left out.
+fn forecast(forecast: &Forecast) -> Vec<String> {
+    let kinds = [
+        (forecast.fail, "are expected to fail"),
+        (forecast.pass, "are expected to pass"),
+        (forecast.unrunnable, "cannot be run"),
+        (forecast.may_crash, "may crash"),
+        (forecast.either, "may pass or fail"),
+        (forecast.skipped, "will be skipped"),
+    ];
+    let mut lines = vec![format!("Total: {} tests", forecast.total)];
+    let some = kinds.iter().filter(|(count, _)| *count > 0);
+    lines.extend(some.map(|(count, kind)| format!(" * {count:6} tests {kind}")));
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_tree_without_builds_names_none() {
+        let plain = BuildHeader {
+            engine: "sh".into(),
+            variants: vec!["default".into()],
+            ..BuildHeader::default()
+        };
+        assert_eq!(build(&plain, true), ["Running tests with sh"]);
+        let chosen = BuildHeader {
+            variants: vec!["fast".into()],
+            ..plain
+        };
+        assert_eq!(
+            build(&chosen, true),
+            ["Running tests with sh; variants: fast"]
+        );
+    }
+}

@@ -1,0 +1,155 @@
+//! `--stress` and `--random-seed-stress-count`: in how many of its runs each test failed.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use flotilla_messages::{Event, EventKind, Outcome, Reporter, TestReport};
+use flotilla_suites::Repeats as Repeating;
+
+use crate::text::format::counted;
+use crate::text::stream::Console;
+
+/// Maximum number of tests that are named.
+const MAX_TESTS: usize = 30;
+/// Maximum number of seeds named per test.
+const MAX_SEEDS: usize = 10;
+
+/// A reporter that counts the runs of each test, and prints the counts at the end.
+pub struct Repeats {
+    console: Console,
+    repeating: Repeating,
+    tests: BTreeMap<String, Counted>,
+}
+
+/// The runs of one test.
+#[derive(Default)]
+struct Counted {
+    runs: u64,
+    /// The unexpected runs; `None` while all are as expected.
+    failed: Option<Failed>,
+}
+
+/// The unexpected runs of one test.
+#[derive(Default)]
+struct Failed {
+    name: String,
+    outcomes: BTreeMap<&'static str, u64>,
+    seeds: Vec<i64>,
+}
+
+impl Failed {
+    fn count(&self) -> u64 {
+        self.outcomes.values().sum()
+    }
+
+    /// Formats `  mjsunit/a (default): 2 of 10 unexpected: 2 FAIL; with --random-seed 7, 9`.
+    fn line(&self, runs: u64) -> String {
+        let kinds: Vec<String> = self
+            .outcomes
+            .iter()
+            .map(|(kind, count)| format!("{count} {kind}"))
+            .collect();
+        let mut text = format!(
+            "  {}: {} of {runs} unexpected: {}",
+            self.name,
+            self.count(),
+            kinds.join(", ")
+        );
+        if !self.seeds.is_empty() {
+            let named: Vec<String> = self
+                .seeds
+                .iter()
+                .take(MAX_SEEDS)
+                .map(i64::to_string)
+                .collect();
+            text.push_str(&format!("; with --random-seed {}", named.join(", ")));
+        }
+        if self.seeds.len() > MAX_SEEDS {
+            text.push_str(&format!(" and {} more", self.seeds.len() - MAX_SEEDS));
+        }
+        text
+    }
+}
+
+impl Repeats {
+    /// Creates a reporter that writes to `console`.
+    pub fn new(console: Console, repeating: Repeating) -> Self {
+        Self {
+            console,
+            repeating,
+            tests: BTreeMap::new(),
+        }
+    }
+
+    fn note(&mut self, report: &TestReport) {
+        let test = self.tests.entry(report.id.clone()).or_default();
+        test.runs += 1;
+        if report.as_expected {
+            return;
+        }
+        let shared = || self.repeating.shared_name(&report.name).to_string();
+        let failed = test.failed.get_or_insert_with(|| Failed {
+            name: shared(),
+            ..Failed::default()
+        });
+        *failed.outcomes.entry(word(report.outcome)).or_default() += 1;
+        if self.repeating.has_seeds()
+            && let Some(case) = &report.case
+        {
+            failed.seeds.extend(case.random_seed);
+        }
+    }
+
+    /// Returns the lines of the summary, the tests that failed most often first.
+    fn lines(&self) -> Vec<String> {
+        let mut failed: Vec<(&Failed, u64)> = self
+            .tests
+            .values()
+            .filter_map(|test| Some((test.failed.as_ref()?, test.runs)))
+            .collect();
+        failed.sort_by_key(|(failed, _)| (Reverse(failed.count()), &failed.name));
+
+        let mut lines: Vec<String> = failed
+            .iter()
+            .take(MAX_TESTS)
+            .map(|(failed, runs)| failed.line(*runs))
+            .collect();
+        if let more @ 1.. = failed.len().saturating_sub(MAX_TESTS) {
+            lines.push(format!("  ... and {more} more; --html=FILE has all."));
+        }
+        let clean = self.tests.len() - failed.len();
+        if clean > 0 {
+            lines.push(format!(
+                "  {} had the expected outcome in every run.",
+                counted(clean, "test")
+            ));
+        }
+        lines
+    }
+}
+
+/// Returns the name of an unexpected outcome in a count.
+fn word(outcome: Outcome) -> &'static str {
+    match outcome {
+        Outcome::Pass => "unexpected PASS",
+        other => other.as_str(),
+    }
+}
+
+impl Reporter for Repeats {
+    fn event(&mut self, event: &Event) {
+        match &event.kind {
+            EventKind::Finished(report) => self.note(report),
+            EventKind::RunFinished(_) => {
+                let lines = self.lines();
+                if !lines.is_empty() {
+                    self.console.line("Runs per test:");
+                }
+                for line in &lines {
+                    self.console.line(line);
+                }
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,512 @@
+//! The default style on a terminal: a bar with counts and the time left, and below it the running tests.
+
+use std::fmt::Write;
+use std::time::Duration;
+
+use flotilla_messages::{Event, EventKind, Reporter, RunStats, RunStatus, RunningTest};
+use unicode_width::UnicodeWidthStr;
+
+use super::message;
+use crate::console::blocks::Blocks;
+use crate::console::styles::Sending;
+use crate::text::format::{clock, counted, shortened, span};
+use crate::text::printable::printable;
+use crate::text::stream::{Console, Style};
+use crate::text::terminal;
+
+/// A reporter that draws the bar.
+pub struct Bar {
+    console: Console,
+    blocks: Blocks,
+    /// The verdict and the name of the last test that has failed. Its block may come much later.
+    latest_failure: Option<String>,
+    frame: Frame,
+    estimate: Estimate,
+    sending: Sending,
+    /// The numbers of columns and rows of the terminal.
+    size: fn() -> (usize, usize),
+    /// Whether the bar may be drawn now.
+    shown: fn() -> bool,
+}
+
+impl Bar {
+    /// Creates a bar on standard output, which is a terminal. In the background, only whole lines are written.
+    pub fn new(console: Console, blocks: Blocks) -> Self {
+        Self {
+            shown: terminal::in_foreground,
+            size: terminal::size,
+            ..Self::with_size(console, blocks, || (80, 24))
+        }
+    }
+
+    /// Creates a bar on a terminal of this size, in the foreground.
+    pub(crate) fn with_size(
+        console: Console,
+        blocks: Blocks,
+        size: fn() -> (usize, usize),
+    ) -> Self {
+        Self {
+            console,
+            blocks,
+            latest_failure: None,
+            frame: Frame::default(),
+            estimate: Estimate::default(),
+            sending: Sending::default(),
+            size,
+            shown: || true,
+        }
+    }
+
+    /// Writes lines above the bar.
+    fn print(&mut self, text: &str) {
+        if text.is_empty() {
+            return;
+        }
+        if !(self.shown)() {
+            self.frame.forget();
+        }
+        self.console
+            .write_after(self.frame.erase(), text.as_bytes());
+        self.console.write_after(&self.frame.redraw(), b"");
+    }
+
+    fn erase(&mut self) {
+        if (self.shown)() {
+            self.console.write_after(self.frame.erase(), b"");
+        }
+        self.frame.forget();
+    }
+}
+
+impl Reporter for Bar {
+    fn event(&mut self, event: &Event) {
+        self.sending.note(&event.kind);
+        if let Some(text) = message(event) {
+            self.print(&format!("{text}\n"));
+        }
+        match &event.kind {
+            EventKind::Finished(report) if !report.as_expected => {
+                self.latest_failure = Some(format!("{} {}", report.verdict(), report.name));
+            }
+            EventKind::Pausing | EventKind::RunFinished(_) => self.erase(),
+            // All else is shown with the next tick.
+            _ => {}
+        }
+        let blocks = self.blocks.event(event, &self.console);
+        self.print(&blocks);
+    }
+
+    fn wants_ticks(&self) -> bool {
+        true
+    }
+
+    fn tick(&mut self, status: &RunStatus) {
+        let blocks = self.blocks.tick(status, &self.console);
+        self.print(&blocks);
+        if !(self.shown)() {
+            self.frame.forget();
+            return;
+        }
+        let left = self.estimate.left(status.elapsed, &status.stats);
+        let state = BarState {
+            status,
+            left,
+            sending: self.sending.line(),
+            latest_failure: self.latest_failure.as_deref(),
+        };
+        let lines = bar_lines(&state, (self.size)(), |style, text| {
+            self.console.styled(style, text)
+        });
+        let drawn = self.frame.draw(lines);
+        self.console.write_after(&drawn, b"");
+    }
+}
+
+/// The number of terminal rows per running test that is shown.
+const ROWS_PER_TEST: usize = 6;
+/// Below this number of columns there is no bar, and running tests are named without their peer.
+const NARROW: usize = 60;
+/// Below this number of columns, failures are shown rather than the time, and tests without their variant.
+const VERY_NARROW: usize = 30;
+/// The maximum width of the bar, without its brackets.
+const BAR: usize = 20;
+
+/// What is drawn.
+pub struct BarState<'a> {
+    /// The state of the run.
+    pub status: &'a RunStatus,
+    /// The time that the rest of the run takes, if it is known.
+    pub left: Option<Duration>,
+    /// The transfer of inputs that is in progress, as a line.
+    pub sending: Option<String>,
+    /// The verdict and the name of the last test that has failed.
+    pub latest_failure: Option<&'a str>,
+}
+
+/// Returns the lines for a terminal of this size, the first with the counts, then one for each of the tests that have
+/// been running longest. Each is shorter than the width. `styled` colours a text.
+fn bar_lines(
+    state: &BarState<'_>,
+    (columns, rows): (usize, usize),
+    styled: impl Fn(Style, &str) -> String,
+) -> Vec<String> {
+    // In the last column, terminals differ in where the cursor is afterwards.
+    let room = columns.saturating_sub(1).max(1);
+    let RunStatus {
+        elapsed, running, ..
+    } = state.status;
+    let mut lines = vec![counts(state, room, &styled)];
+    let most = (rows / ROWS_PER_TEST).max(1);
+    lines.extend(
+        running
+            .iter()
+            .take(most)
+            .map(|test| named(test, *elapsed, room)),
+    );
+    if let Some(failure) = state.latest_failure
+        && rows > ROWS_PER_TEST
+    {
+        let failure = printable(failure.as_bytes(), false);
+        lines.push(styled(Style::Bad, &shortened(&failure, room)));
+    }
+    // The name of a peer is its own.
+    let sending = state
+        .sending
+        .as_ref()
+        .map(|line| printable(line.as_bytes(), false));
+    lines.extend(sending.map(|line| shortened(&line, room).into_owned()));
+    lines
+}
+
+/// Formats `1:23 [=====>      ] 32/400, 2 failed, 21 s left, 2 peers`, without what does not fit.
+fn counts(state: &BarState<'_>, room: usize, styled: impl Fn(Style, &str) -> String) -> String {
+    let RunStatus {
+        elapsed,
+        stats,
+        peers,
+        ..
+    } = state.status;
+    let finished = stats.counts.finished();
+    let all = stats.listed;
+    let clock = clock(*elapsed);
+    let numbers = format!("{finished}/{all}");
+    let mut line = if room + 1 >= VERY_NARROW {
+        format!("{clock} {numbers}")
+    } else {
+        numbers.clone()
+    };
+    let mut width = line.len();
+    if room + 1 >= NARROW {
+        let whole = (room / 6).min(BAR);
+        let full = (whole as u64 * finished)
+            .checked_div(all.max(finished))
+            .unwrap_or(0) as usize;
+        let tip = if full < whole { ">" } else { "" };
+        let bar = format!("{}{tip}", "=".repeat(full));
+        line = format!(
+            "{clock} [{}] {numbers}",
+            styled(Style::Place, &format!("{bar:whole$}"))
+        );
+        width += whole + "[] ".len();
+    }
+    let some = |count: u64, what: &str| (count > 0).then(|| format!("{count} {what}"));
+    let peers = (*peers > 0).then(|| counted(peers, "peer"));
+    for (style, part) in [
+        (Style::Bad, some(stats.counts.failed(), "failed")),
+        (Style::Bad, some(stats.counts.passed_unexpectedly, "XPASS")),
+        (
+            Style::Plain,
+            (!stats.listing_complete).then(|| "still listing".to_owned()),
+        ),
+        (
+            Style::Plain,
+            state
+                .left
+                .map(|left| format!("{} left", span(left.as_secs().max(1)))),
+        ),
+        (Style::Plain, peers),
+    ] {
+        let Some(part) = part.filter(|part| width + ", ".len() + part.len() <= room) else {
+            continue;
+        };
+        width += ", ".len() + part.len();
+        line = format!("{line}, {}", styled(style, &part));
+    }
+    line
+}
+
+/// Formats `0:12 mjsunit/array-sort (default) on 10.92.0.2`.
+fn named(test: &RunningTest, elapsed: Duration, room: usize) -> String {
+    let time = clock(elapsed.saturating_sub(test.since));
+    let place = match test.place.peer() {
+        Some(peer) if room + 1 >= NARROW => format!(
+            " on {}",
+            shortened(&printable(peer.as_bytes(), false), room / 4)
+        ),
+        _ => String::new(),
+    };
+    let rest = room.saturating_sub(time.len() + 1 + place.width());
+    let name = if room + 1 >= VERY_NARROW {
+        test.name.to_string()
+    } else {
+        test.name.path()
+    };
+    format!(
+        "{time} {}{place}",
+        shortened(&printable(name.as_bytes(), false), rest)
+    )
+}
+
+/// The lines that are drawn now.
+///
+/// The cursor always stands at the beginning of the first one. A terminal that wraps lines anew when its width changes
+/// keeps it there, so that whatever follows can be overwritten without knowing how many rows it takes.
+#[derive(Debug, Default)]
+pub struct Frame {
+    lines: Vec<String>,
+}
+
+impl Frame {
+    /// Returns the text that draws these lines in place of the ones before; empty if they are the same. Each must be
+    /// shorter than the terminal's width.
+    pub fn draw(&mut self, lines: Vec<String>) -> String {
+        if lines == self.lines {
+            return String::new();
+        }
+        self.lines = lines;
+        self.redraw()
+    }
+
+    /// Returns the text that draws the same lines again, after something else was written.
+    fn redraw(&self) -> String {
+        let Some(below) = self.lines.len().checked_sub(1) else {
+            return String::new();
+        };
+        // Each line is overwritten, and then the rest of it erased: the other way round it would flicker.
+        let mut text = format!("\r{}\x1b[K\x1b[J\r", self.lines.join("\x1b[K\r\n"));
+        if below > 0 {
+            // Writing to a `String` cannot fail.
+            let _ = write!(text, "\x1b[{below}A");
+        }
+        text
+    }
+
+    /// Returns the text that erases the lines until they are drawn again.
+    fn erase(&self) -> &'static str {
+        if self.lines.is_empty() {
+            ""
+        } else {
+            "\r\x1b[J"
+        }
+    }
+
+    /// Forgets the lines: they are erased, or belong to the past of a terminal that others use now.
+    pub fn forget(&mut self) {
+        self.lines.clear();
+    }
+}
+
+/// An estimate from the pace so far. It is made anew with each verdict. Until the next one it only falls, so that a test
+/// that hangs does not make it grow.
+#[derive(Debug, Default)]
+struct Estimate {
+    /// The number of verdicts at the last estimate.
+    finished: u64,
+    /// When the run would end, as time since its start.
+    end: Duration,
+}
+
+impl Estimate {
+    /// Returns the time left. `None` if nothing is known: before the first verdict, while tests are listed, and once the
+    /// run takes longer than estimated.
+    pub fn left(&mut self, elapsed: Duration, stats: &RunStats) -> Option<Duration> {
+        let finished = stats.counts.finished();
+        if !stats.listing_complete || finished == 0 {
+            return None;
+        }
+        if finished != self.finished {
+            let all = elapsed.as_secs_f64() * stats.listed.max(finished) as f64 / finished as f64;
+            self.finished = finished;
+            self.end = Duration::try_from_secs_f64(all).unwrap_or(Duration::MAX);
+        }
+        self.end.checked_sub(elapsed).filter(|left| !left.is_zero())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::SystemTime;
+
+    use flotilla_messages::{Counts, Place, RunStats, TestName};
+    use insta::assert_snapshot;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn running(name: &str, variant: &str, place: Place, since: u64) -> RunningTest {
+        let name = TestName {
+            suite: "own".into(),
+            name: name.into(),
+            variant: variant.into(),
+            detail: None,
+            is_only_variant: false,
+        };
+        RunningTest {
+            name,
+            place,
+            since: Duration::from_secs(since),
+            timeout: Duration::from_secs(60),
+        }
+    }
+
+    /// A run of 400 tests on three machines after 83 seconds. Two tests hang.
+    fn hanging() -> RunStatus {
+        let counts = Counts {
+            expected: 297,
+            unexpected: 3,
+            crashed: 1,
+            passed_unexpectedly: 1,
+            ..Counts::default()
+        };
+        RunStatus {
+            at: SystemTime::UNIX_EPOCH,
+            elapsed: Duration::from_secs(83),
+            stats: RunStats {
+                listed: 400,
+                listing_complete: true,
+                running: 6,
+                counts,
+            },
+            running: vec![
+                running("hang-forever-in-the-parser", "default", Place::Local, 12),
+                running(
+                    "regress/regress-crbug-1234567-with-a-long-name",
+                    "stress",
+                    Place::Peer("10.92.0.2".into()),
+                    50,
+                ),
+                running(
+                    "short",
+                    "default",
+                    Place::Peer("build-machine-in-the-cellar.example.org".into()),
+                    81,
+                ),
+                running("parser/deep/case-165", "default", Place::Local, 82),
+                running("parser/deep/case-166", "default", Place::Local, 82),
+                running("parser/deep/case-167", "default", Place::Local, 83),
+            ],
+            peers: 2,
+        }
+    }
+
+    fn drawn(status: &RunStatus, size: (usize, usize)) -> String {
+        let left = Some(Duration::from_secs(27));
+        let sending = None;
+        let lines = bar_lines(
+            &BarState {
+                status,
+                left,
+                sending,
+                latest_failure: Some("FAIL own/parser/unterminated-string (default)"),
+            },
+            size,
+            |_, text| text.to_owned(),
+        );
+        lines.join("\n")
+    }
+
+    #[test]
+    fn of_20_columns() {
+        assert_snapshot!(drawn(&hanging(), (20, 24)));
+    }
+
+    #[test]
+    fn of_40_columns() {
+        assert_snapshot!(drawn(&hanging(), (40, 24)));
+    }
+
+    #[test]
+    fn of_80_columns() {
+        assert_snapshot!(drawn(&hanging(), (80, 24)));
+    }
+
+    #[test]
+    fn of_130_columns_and_60_rows() {
+        assert_snapshot!(drawn(&hanging(), (130, 60)));
+    }
+
+    #[test]
+    fn while_tests_are_listed_and_inputs_sent() {
+        let mut status = RunStatus {
+            elapsed: Duration::from_secs(2),
+            running: Vec::new(),
+            ..hanging()
+        };
+        status.stats = RunStats {
+            listed: 68_681,
+            ..RunStats::default()
+        };
+        let sending = Some("sending inputs to 10.92.0.3: 12 of 40 MB".to_owned());
+        let lines = bar_lines(
+            &BarState {
+                status: &status,
+                left: None,
+                sending,
+                latest_failure: None,
+            },
+            (80, 24),
+            |_, text| text.into(),
+        );
+        assert_snapshot!(lines.join("\n"));
+    }
+
+    proptest! {
+        #[test]
+        fn every_line_is_shorter_than_the_terminal_is_wide(columns in 20..200_usize, rows in 1..100_usize) {
+            let status = hanging();
+            let drawn = drawn(&status, (columns, rows));
+            prop_assert!(drawn.lines().all(|line| line.width() < columns), "{}", drawn);
+            prop_assert!(drawn.lines().count() <= rows.max(2));
+        }
+    }
+
+    #[test]
+    fn the_cursor_returns_to_the_first_line() {
+        let mut frame = Frame::default();
+        assert_eq!((frame.erase(), frame.redraw()), ("", String::new()));
+        assert_eq!(frame.draw(vec!["a".into()]), "\ra\x1b[K\x1b[J\r");
+        let drawn = frame.draw(vec!["a".into(), "b".into(), "c".into()]);
+        assert_eq!(drawn, "\ra\x1b[K\r\nb\x1b[K\r\nc\x1b[K\x1b[J\r\x1b[2A");
+        assert_eq!((frame.erase(), frame.redraw()), ("\r\x1b[J", drawn));
+        assert_eq!(frame.draw(vec!["a".into(), "b".into(), "c".into()]), "");
+        frame.forget();
+        assert_eq!((frame.erase(), frame.redraw()), ("", String::new()));
+    }
+
+    #[test]
+    fn a_hanging_test_does_not_make_it_grow() {
+        let mut estimate = Estimate::default();
+        let mut left = |elapsed, finished, complete| {
+            let counts = Counts {
+                expected: finished,
+                ..Counts::default()
+            };
+            let stats = RunStats {
+                listed: 10,
+                listing_complete: complete,
+                running: 1,
+                counts,
+            };
+            estimate
+                .left(Duration::from_secs(elapsed), &stats)
+                .map(|left| left.as_secs())
+        };
+        assert_eq!((left(1, 0, true), left(2, 1, false)), (None, None));
+        assert_eq!(
+            [left(8, 8, true), left(9, 8, true), left(10, 8, true)],
+            [Some(2), Some(1), None]
+        );
+        assert_eq!(left(60, 8, true), None);
+        assert_eq!([left(63, 9, true), left(63, 10, true)], [Some(7), None]);
+    }
+}

@@ -1,0 +1,358 @@
+//! The styles of `-p`: how the progress of a run looks. Each run has one, and each style shows failures as well.
+//!
+//! This file has [`Plain`], the default without a terminal, and what all styles share: the lines about running tests, transfers and an early end.
+
+pub mod bar;
+pub mod v8;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use flotilla_messages::{Asked, Event, EventKind, Reporter, RunStats, RunStatus, RunningTest};
+
+use crate::console::blocks::Blocks;
+use crate::results::summary::stop_announcement;
+use crate::text::format::{clock, seconds};
+use crate::text::printable::printable;
+use crate::text::stream::Console;
+
+/// Number of lines that are shown of the output of a running test.
+const LINES: usize = 5;
+
+/// Formats `SLOW mjsunit/hangs (default) on bob: running for 20.0 s, time limit 60 s`.
+pub fn slow_line(test: &RunningTest, elapsed: Duration) -> String {
+    let time = seconds(elapsed.saturating_sub(test.since));
+    format!(
+        "SLOW {}: running for {time}, time limit {} s",
+        placed(test),
+        test.timeout.as_secs_f64()
+    )
+}
+
+/// Formats `32 of 400 tests, 2 failed, 1 passed unexpectedly, 4 running`. Counts of zero are left out, except that of
+/// failures.
+fn counts_line(stats: &RunStats) -> String {
+    let RunStats {
+        listed,
+        listing_complete,
+        running,
+        counts,
+    } = stats;
+    let more = if *listing_complete { "" } else { " or more" };
+    let mut text = format!(
+        "{} of {listed}{more} tests, {} failed",
+        counts.finished(),
+        counts.failed()
+    );
+    for (count, what) in [
+        (counts.passed_unexpectedly, "passed unexpectedly"),
+        (*running, "running"),
+    ] {
+        if count > 0 {
+            text.push_str(&format!(", {count} {what}"));
+        }
+    }
+    text
+}
+
+/// Returns the text that every style prints for this event: an early end, the answer to a key, or a notice.
+pub fn message(event: &Event) -> Option<String> {
+    match &event.kind {
+        EventKind::Stopping(reason) => Some(stop_announcement(*reason).to_owned()),
+        EventKind::Asked(asked) => Some(answer_to_key(asked, event)),
+        EventKind::Notice(text) => Some(text.clone()),
+        _ => None,
+    }
+}
+
+/// Returns the answer to what the user asked for, without a newline at its end.
+fn answer_to_key(asked: &Asked, event: &Event) -> String {
+    match asked {
+        Asked::Counts => format!("{} {}", clock(event.elapsed), counts_line(&event.stats)),
+        Asked::Keys => {
+            "t: running tests, Enter: counts, q: end the run (like Ctrl-C), ?: these keys".into()
+        }
+        Asked::Running(tests) => {
+            let mut lines = vec![match tests.len() {
+                0 => "No test is running.".to_owned(),
+                1 => "1 test is running:".to_owned(),
+                many => format!("{many} tests are running:"),
+            }];
+            for (test, output) in tests {
+                let time = clock(event.elapsed.saturating_sub(test.since));
+                lines.push(format!("{time} {}", placed(test)));
+                lines.extend(
+                    latest(output.as_deref())
+                        .into_iter()
+                        .map(|line| format!("     {line}")),
+                );
+            }
+            lines.join("\n")
+        }
+    }
+}
+
+fn placed(test: &RunningTest) -> String {
+    match test.place.peer() {
+        Some(peer) => format!("{} on {peer}", test.name),
+        None => test.name.to_string(),
+    }
+}
+
+/// Returns the last lines of an output. What it contains cannot forge other lines or act on the terminal.
+fn latest(output: Option<&[u8]>) -> Vec<String> {
+    let Some(output) = output else {
+        return vec!["(peers send the output when the test has ended)".into()];
+    };
+    let output = output.trim_ascii_end();
+    if output.is_empty() {
+        return vec!["(no output so far)".into()];
+    }
+    let lines: Vec<&[u8]> = output.split(|byte| *byte == b'\n').collect();
+    let from = lines.len().saturating_sub(LINES);
+    lines[from..]
+        .iter()
+        .map(|line| printable(line, false).into_owned())
+        .collect()
+}
+
+/// The transfers that are in progress.
+#[derive(Debug, Default)]
+pub struct Sending {
+    /// Bytes sent and bytes requested, by peer.
+    peers: BTreeMap<String, (u64, u64)>,
+}
+
+impl Sending {
+    /// Updates the transfers with an event. A transfer that is complete is removed.
+    pub fn note(&mut self, event: &EventKind) {
+        if let EventKind::Sending { peer, sent, total } = event {
+            if sent < total {
+                self.peers.insert(peer.clone(), (*sent, *total));
+            } else {
+                self.peers.remove(peer);
+            }
+        }
+    }
+
+    /// Formats `sending inputs to 10.0.0.7: 12 of 40 MB`, or a line for several peers. `None` if no transfer is in
+    /// progress.
+    pub fn line(&self) -> Option<String> {
+        let (sent, total) = self
+            .peers
+            .values()
+            .fold((0, 0), |(sent, total), (more, of)| {
+                (sent + more, total + of)
+            });
+        let amount = format!("{} of {} MB", sent / 1_000_000, total.div_ceil(1_000_000));
+        match self.peers.first_key_value() {
+            None => None,
+            Some((peer, _)) if self.peers.len() == 1 => {
+                Some(format!("sending inputs to {peer}: {amount}"))
+            }
+            Some(_) => Some(format!(
+                "sending inputs to {} peers: {amount}",
+                self.peers.len()
+            )),
+        }
+    }
+}
+
+/// Minimum time between two lines of counts.
+const EVERY: Duration = Duration::from_secs(10);
+/// The time between them grows with the run, up to this.
+const MAX_SILENCE: Duration = Duration::from_secs(60);
+/// The most slow tests that are named.
+const MAX_SLOW: usize = 3;
+
+/// A reporter that prints plain lines.
+pub struct Plain {
+    console: Console,
+    blocks: Blocks,
+    sending: Sending,
+    /// When the last line about transfers was written, since the run's start.
+    sent: Option<Duration>,
+    /// When the last line of counts was written, since the run's start.
+    last: Duration,
+    /// The number of slow tests so far.
+    slow: usize,
+    /// Whether counts, transfers and slow tests are shown.
+    shows_progress: bool,
+}
+
+impl Plain {
+    /// Creates a reporter that writes to `console`.
+    pub fn new(console: Console, blocks: Blocks) -> Self {
+        Self {
+            console,
+            blocks,
+            sending: Sending::default(),
+            sent: None,
+            last: Duration::ZERO,
+            slow: 0,
+            shows_progress: true,
+        }
+    }
+
+    /// Makes this the style `none`, which prints nothing while tests pass.
+    #[must_use]
+    pub fn without_progress(self) -> Self {
+        Self {
+            shows_progress: false,
+            ..self
+        }
+    }
+}
+
+impl Reporter for Plain {
+    fn event(&mut self, event: &Event) {
+        self.sending.note(&event.kind);
+        if let Some(text) = message(event) {
+            self.console.line(&text);
+        }
+        let blocks = self.blocks.event(event, &self.console);
+        self.console.write(blocks.as_bytes());
+        match &event.kind {
+            EventKind::Slow(_) | EventKind::Sending { .. } if !self.shows_progress => {}
+            EventKind::Slow(test) if self.slow < MAX_SLOW => {
+                self.slow += 1;
+                self.console.line(&slow_line(test, event.elapsed));
+            }
+            EventKind::Sending { .. } => {
+                // The first line is written at once: the event comes only after a transfer has lasted a second.
+                if self
+                    .sent
+                    .is_none_or(|sent| event.elapsed.saturating_sub(sent) >= EVERY)
+                    && let Some(line) = self.sending.line()
+                {
+                    self.sent = Some(event.elapsed);
+                    self.console.line(&line);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn wants_ticks(&self) -> bool {
+        true
+    }
+
+    fn tick(&mut self, status: &RunStatus) {
+        let blocks = self.blocks.tick(status, &self.console);
+        self.console.write(blocks.as_bytes());
+        let silence = self.last.clamp(EVERY, MAX_SILENCE);
+        if self.shows_progress && status.elapsed.saturating_sub(self.last) >= silence {
+            self.last = status.elapsed;
+            self.console.line(&counts_line(&status.stats));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::SystemTime;
+
+    use flotilla_messages::{Counts, EventKind, Place, TestName};
+
+    use super::*;
+
+    fn test(name: &str, place: Place) -> RunningTest {
+        let name = TestName {
+            suite: "own".into(),
+            name: name.into(),
+            variant: "default".into(),
+            detail: None,
+            is_only_variant: false,
+        };
+        RunningTest {
+            name,
+            place,
+            since: Duration::from_secs(3),
+            timeout: Duration::from_secs(60),
+        }
+    }
+
+    #[test]
+    fn a_slow_test_is_named_with_its_time_and_place() {
+        let shown = |place| slow_line(&test("hangs", place), Duration::from_millis(23_040));
+        assert_eq!(
+            shown(Place::Local),
+            "SLOW own/hangs (default): running for 20.0 s, time limit 60 s"
+        );
+        let remote = "SLOW own/hangs (default) on bob: running for 20.0 s, time limit 60 s";
+        assert_eq!(shown(Place::Peer("bob".into())), remote);
+    }
+
+    #[test]
+    fn answers_show_the_latest_output_and_where_there_is_none() {
+        let tests = vec![
+            (
+                test("prints", Place::Local),
+                Some(b"1\n2\n3\n4\n5\n\x1b[2J6\n".to_vec()),
+            ),
+            (test("is-silent", Place::Local), Some(Vec::new())),
+            (test("is-remote", Place::Peer("bob".into())), None),
+        ];
+        let counts = Counts {
+            expected: 4,
+            unexpected: 3,
+            passed_unexpectedly: 1,
+            ..Counts::default()
+        };
+        let event = |asked| Event {
+            at: SystemTime::UNIX_EPOCH,
+            elapsed: Duration::from_secs(75),
+            stats: RunStats {
+                listed: 400,
+                listing_complete: false,
+                running: 3,
+                counts,
+            },
+            kind: EventKind::Asked(asked),
+        };
+        let shown = |asked: Asked| answer_to_key(&asked, &event(asked.clone()));
+        insta::assert_snapshot!(shown(Asked::Running(tests)), @r"
+        3 tests are running:
+        01:12 own/prints (default)
+             2
+             3
+             4
+             5
+             \x1b[2J6
+        01:12 own/is-silent (default)
+             (no output so far)
+        01:12 own/is-remote (default) on bob
+             (peers send the output when the test has ended)
+        ");
+        assert_eq!(shown(Asked::Running(Vec::new())), "No test is running.");
+        let counts = "01:15 7 of 400 or more tests, 2 failed, 1 passed unexpectedly, 3 running";
+        assert_eq!(shown(Asked::Counts), counts);
+    }
+
+    #[test]
+    fn what_is_on_its_way_is_told_until_it_is_there() {
+        let mut sending = Sending::default();
+        assert_eq!(sending.line(), None);
+        let mut note = |peer: &str, sent, total| {
+            sending.note(&EventKind::Sending {
+                peer: peer.into(),
+                sent,
+                total,
+            });
+            sending.line()
+        };
+        assert_eq!(
+            note("a", 12_900_000, 40_000_000).unwrap(),
+            "sending inputs to a: 12 of 40 MB"
+        );
+        assert_eq!(
+            note("b", 1_000_000, 1_000_001).unwrap(),
+            "sending inputs to 2 peers: 13 of 42 MB"
+        );
+        assert_eq!(
+            note("a", 40_000_000, 40_000_000).unwrap(),
+            "sending inputs to b: 1 of 2 MB"
+        );
+        assert_eq!(note("b", 2, 2), None);
+    }
+}

@@ -1,0 +1,319 @@
+//! The styles of V8's own runner.
+//!
+//! - `mono` and `color` rewrite one status line for every test.
+//! - `dots` prints one character per test, fifty per line, and the failures at the end.
+//! - `verbose` prints one line per test; `ci` prints little, but keeps a bot from assuming that the run hangs.
+//! - `stream` prints verdict and name, without the stray `s` that V8 prints after the name.
+
+use std::time::Duration;
+
+use flotilla_messages::{
+    Event, EventKind, Outcome, Reporter, RunStatus, RunningTest, TestReport, Verdict,
+};
+
+use super::message;
+use crate::console::styles::{self, Sending};
+use crate::results::context::Context;
+use crate::results::failure;
+use crate::text::format::{self, clause};
+use crate::text::printable::{on_one_line, printable};
+use crate::text::stream::{Console, Style};
+
+/// The width of the status line in characters, as in V8.
+const WIDTH: usize = 75;
+
+/// A reporter that rewrites one status line.
+pub struct Compact {
+    console: Console,
+    context: Context,
+    sending: Sending,
+    shown: usize,
+}
+
+impl Compact {
+    /// Creates a reporter that writes to `console`, in colour if the console has colours.
+    pub fn new(console: Console, context: Context) -> Self {
+        Self {
+            console,
+            context,
+            sending: Sending::default(),
+            shown: 0,
+        }
+    }
+
+    fn status(&mut self, event: &Event, name: &str) {
+        let times = format::clock(event.elapsed);
+        let percent = format!("% {:3}", event.stats.percent());
+        let passed = format!("+{:4}", event.stats.counts.expected);
+        let failed = format!("-{:4}", event.stats.counts.unexpected);
+        let head = times.len() + percent.len() + passed.len() + failed.len() + "[|||]: ".len();
+        let room = WIDTH.saturating_sub(head);
+        let name = on_one_line(name);
+        let name = printable(name.as_bytes(), false);
+        let name = match name.char_indices().nth(room) {
+            Some((cut, _)) => format!("{}...", &name[..cut]),
+            None => name.into_owned(),
+        };
+        let line = format!(
+            "[{times}|{}|{}|{}]: {name}",
+            self.console.styled(Style::Percent, &percent),
+            self.console.styled(Style::Good, &passed),
+            self.console.styled(Style::Bad, &failed),
+        );
+        let clear = self.clear();
+        self.shown = head + name.chars().count();
+        self.console.write_after(&clear, line.as_bytes());
+    }
+
+    /// Returns the text that erases the status line.
+    fn clear(&mut self) -> String {
+        let shown = std::mem::take(&mut self.shown);
+        match shown {
+            0 => String::new(),
+            _ if self.console.color() => "\x1b[1K\r".into(),
+            shown => format!("\r{}\r", " ".repeat(shown)),
+        }
+    }
+
+    fn print(&mut self, bytes: &[u8]) {
+        let clear = self.clear();
+        self.console.write_after(&clear, bytes);
+    }
+}
+
+impl Reporter for Compact {
+    fn event(&mut self, event: &Event) {
+        self.sending.note(&event.kind);
+        if let Some(text) = message(event) {
+            self.print(format!("{text}\n").as_bytes());
+        }
+        match &event.kind {
+            EventKind::Finished(report) => {
+                let block = failure::block(report, &self.context, &self.console);
+                if !block.is_empty() {
+                    self.print(&block);
+                }
+                self.status(event, &report.name.path());
+            }
+            EventKind::Rerun(report) => {
+                let block = failure::rerun(report, &self.context, &self.console);
+                self.print(&block);
+                self.status(event, &report.name.path());
+            }
+            EventKind::RunFinished(_) => {
+                self.status(event, "Done");
+                self.shown = 0;
+                self.console.line("");
+            }
+            EventKind::Sending { .. } => {
+                if let Some(line) = self.sending.line() {
+                    self.status(event, &line);
+                }
+            }
+            // The shell writes its prompt where the line was.
+            EventKind::Pausing => self.print(b""),
+            _ => {}
+        }
+    }
+}
+
+/// A reporter that prints one character per test.
+pub struct Dots {
+    console: Console,
+    context: Context,
+    failures: Vec<u8>,
+}
+
+impl Dots {
+    /// Creates a reporter that writes to `console`.
+    pub fn new(console: Console, context: Context) -> Self {
+        Self {
+            console,
+            context,
+            failures: Vec::new(),
+        }
+    }
+}
+
+impl Reporter for Dots {
+    fn event(&mut self, event: &Event) {
+        if let Some(text) = message(event) {
+            self.console.line(&format!("\n{text}"));
+        }
+        match &event.kind {
+            EventKind::Finished(report) => {
+                let mark = match report.outcome {
+                    Outcome::Skip => "S",
+                    _ if report.as_expected => ".",
+                    Outcome::Crash => "C",
+                    Outcome::Timeout => "T",
+                    Outcome::Fail | Outcome::Pass => "F",
+                };
+                let before = event.stats.counts.finished().saturating_sub(1);
+                let line_end = if before > 0 && before.is_multiple_of(50) {
+                    "\n"
+                } else {
+                    ""
+                };
+                self.console.write(format!("{line_end}{mark}").as_bytes());
+                self.failures
+                    .extend(failure::blocks(report, &self.context, &self.console));
+            }
+            EventKind::RunFinished(_) => {
+                self.console.line("");
+                self.console.write(&self.failures);
+            }
+            _ => {}
+        }
+    }
+}
+
+/// After this long without a line, `verbose` lists the running tests.
+const VERBOSE_SILENCE: Duration = Duration::from_secs(30);
+/// After this long without a line, `ci` prints the time.
+const CI_SILENCE: Duration = Duration::from_secs(60);
+
+/// A reporter that prints one line per test, or a sign of life every minute, and the failures at the end.
+pub struct Verbose {
+    console: Console,
+    context: Context,
+    quiet: bool,
+    /// When the last line was written, since the run's start.
+    last: Duration,
+    failures: Vec<u8>,
+}
+
+impl Verbose {
+    /// Creates a reporter that writes to `console`. If `quiet` is true, its style is `ci`.
+    pub fn new(console: Console, context: Context, quiet: bool) -> Self {
+        Self {
+            console,
+            context,
+            quiet,
+            last: Duration::ZERO,
+            failures: Vec::new(),
+        }
+    }
+
+    fn line(&mut self, text: &str, now: Duration) {
+        self.console.line(text);
+        self.last = now;
+    }
+}
+
+impl Reporter for Verbose {
+    fn event(&mut self, event: &Event) {
+        if let Some(text) = message(event) {
+            self.line(&text, event.elapsed);
+        }
+        match &event.kind {
+            EventKind::Finished(report) => {
+                self.failures
+                    .extend(failure::blocks(report, &self.context, &self.console));
+                if !self.quiet {
+                    self.line(&verbose_line(report), event.elapsed);
+                }
+            }
+            EventKind::Rerun(report) if !self.quiet => {
+                self.line(
+                    &format!("{}; rerunning", verbose_line(report)),
+                    event.elapsed,
+                );
+            }
+            EventKind::Slow(test) if !self.quiet => {
+                self.line(&styles::slow_line(test, event.elapsed), event.elapsed);
+            }
+            EventKind::RunFinished(_) => {
+                self.line("", event.elapsed);
+                self.console.write(&self.failures);
+            }
+            _ => {}
+        }
+    }
+
+    fn wants_ticks(&self) -> bool {
+        true
+    }
+
+    fn tick(&mut self, status: &RunStatus) {
+        let silence = status.elapsed.saturating_sub(self.last);
+        if self.quiet && silence >= CI_SILENCE {
+            self.line(&format::time(status.at), status.elapsed);
+        } else if !self.quiet && silence >= VERBOSE_SILENCE {
+            let mut text = String::from("Still working:");
+            for RunningTest { name, since, .. } in &status.running {
+                let age = status.elapsed.saturating_sub(*since).as_secs();
+                text.push_str(&format!("\n  {name} for {age} s"));
+            }
+            self.line(&text, status.elapsed);
+        }
+    }
+}
+
+/// Formats `mjsunit/a default: pass`, as V8 does, but with XFAIL for an expected failure and XPASS for an unexpected
+/// pass. A test that skipped itself has its reason, and the processes that a test left behind are named. A test that ran
+/// several times has all attempts, as in V8 since 9.3: `mjsunit/a default: FAIL PASS`.
+fn verbose_line(report: &TestReport) -> String {
+    let verdict = match (report.verdict(), report.earlier.is_empty()) {
+        (
+            Verdict {
+                outcome: Outcome::Pass,
+                as_expected: true,
+            },
+            true,
+        ) => "pass".to_owned(),
+        _ => report
+            .attempts()
+            .map(|attempt| attempt.verdict().as_str())
+            .collect::<Vec<_>>()
+            .join(" "),
+    };
+    let place = clause(" (on ", report.place.peer(), ")");
+    let reason = clause(": ", report.skip_reason(), "");
+    let left = clause("; left behind: ", report.leftovers(), "");
+    let changed = clause("; ", report.changed_note(), "");
+    let shortcut = report
+        .shortcut()
+        .map(|it| format!("; {}", it.as_str()))
+        .unwrap_or_default();
+    let path = report.name.path();
+    let name = on_one_line(&path);
+    let variant = report.name.variant_and_detail();
+    format!("{name} {variant}: {verdict}{place}{reason}{left}{changed}{shortcut}")
+}
+
+/// A reporter that prints a verdict and a name per line.
+pub struct Stream {
+    console: Console,
+    /// Given if the output of tests is to be shown, which V8 does not do.
+    context: Option<Context>,
+}
+
+impl Stream {
+    /// Creates a reporter that writes to `console`. With a `context`, it also shows the output of tests.
+    pub fn new(console: Console, context: Option<Context>) -> Self {
+        Self { console, context }
+    }
+}
+
+impl Reporter for Stream {
+    fn event(&mut self, event: &Event) {
+        if let Some(text) = message(event) {
+            self.console.line(&text);
+        }
+        if let EventKind::Finished(report) = &event.kind {
+            let verdict = match report.outcome {
+                Outcome::Skip => "SKIP",
+                _ if report.as_expected => "PASS",
+                Outcome::Pass => "UNEXPECTED PASS",
+                other => other.as_str(),
+            };
+            self.console
+                .line(&format!("{verdict}: {}", on_one_line(&report.name.path())));
+            if let Some(context) = &self.context {
+                let block = failure::block(report, context, &self.console);
+                self.console.write(&block);
+            }
+        }
+    }
+}

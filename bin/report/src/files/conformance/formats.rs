@@ -1,0 +1,393 @@
+//! The scores of a run as Markdown, as JSON, as a page and as a badge.
+
+use std::collections::BTreeMap;
+
+use flotilla_messages::Conclusion;
+use flotilla_messages::untrusted::{NAME, SHORT, untrusted_text};
+use flotilla_suites::Scoring;
+use maud::{DOCTYPE, Markup, PreEscaped, html};
+use serde_json::json;
+
+use super::scores::{Score, Scores};
+use crate::text::format::{clause, sentence};
+use crate::text::printable::on_one_line;
+use crate::text::stream::{Console, Style};
+
+/// The style of the page.
+const STYLE: &str = concat!(
+    include_str!("../../../../assets/base.css"),
+    include_str!("page.css")
+);
+/// The levels of directories on the page, where they are folded.
+const PAGE_DEPTH: usize = 4;
+/// The levels of directories in the other formats.
+const TABLE_DEPTH: usize = 2;
+/// The width of the bars on the console.
+const BAR_COLUMNS: u64 = 20;
+/// The rule of [`Scores::features`], for readers.
+const FEATURE_RULE: &str =
+    "A file is left out of a feature if it needs another one that is wholly missing.";
+
+/// The heading of a column that counts files.
+const FILES: &str = "files";
+
+/// The rows of a table: a name and its score.
+type Rows = Vec<(String, Score)>;
+
+/// The scores of a run, with what a reader must know about it.
+pub struct ScoreCard<'a> {
+    /// The scores.
+    pub scores: &'a Scores,
+    /// The file name of the engine; empty if it is not known.
+    pub engine: &'a str,
+    /// Why the scores may not cover all tests, if so.
+    pub partial: Option<String>,
+    /// How the run ended.
+    pub conclusion: Conclusion,
+}
+
+impl ScoreCard<'_> {
+    /// Returns `81.2 %`, or `81.2 % (partial)`.
+    fn score(&self) -> String {
+        let partial = if self.partial.is_some() {
+            " (partial)"
+        } else {
+            ""
+        };
+        format!("{}{partial}", self.scores.total().percent())
+    }
+
+    fn title(&self) -> String {
+        let engine = Some(on_one_line(self.engine)).filter(|engine| !engine.is_empty());
+        format!(
+            "{}{}: {}",
+            self.scores.suite(),
+            clause(" on ", engine, ""),
+            self.score()
+        )
+    }
+
+    fn counts(&self) -> String {
+        let total = self.scores.total();
+        let (unit, rule) = match self.scores.scoring {
+            Scoring::BySubtest => (
+                "Subtests",
+                "A file that is skipped or does not complete counts as one more that has not passed. HTML is left out.",
+            ),
+            _ => ("Files", "A skipped file counts as not passed."),
+        };
+        format!(
+            "{unit} that pass: {} of {} (failing: {}, skipped: {}). {rule}",
+            total.passed,
+            total.tests,
+            total.failed(),
+            total.skipped
+        )
+    }
+
+    /// Returns what the scores do not show: that tests are missing, or that the run was red although none failed.
+    fn warning(&self) -> Option<String> {
+        let ending = || sentence(&on_one_line(&self.conclusion.to_string()));
+        match &self.partial {
+            Some(_) if !self.conclusion.gaps.is_empty() => {
+                Some(format!("The scores are partial. {}", ending()))
+            }
+            Some(why) => Some(format!("The scores are partial: {}.", on_one_line(why))),
+            None if self.scores.total().failed() == 0 && !self.conclusion.is_passed() => {
+                Some(ending())
+            }
+            None => None,
+        }
+    }
+
+    /// Returns a Markdown document.
+    pub fn markdown(&self) -> String {
+        let mut parts = vec![
+            format!("# {}\n", self.title()),
+            format!("{}\n", self.counts()),
+        ];
+        parts.extend(self.warning().map(|warning| warning + "\n"));
+        parts.extend(tables(self.scores));
+        let features = features(self.scores);
+        if !features.is_empty() {
+            parts.extend([
+                format!("{FEATURE_RULE}\n"),
+                table("feature", FILES, &features),
+            ]);
+        }
+        parts.join("\n")
+    }
+
+    /// Returns a JSON object.
+    pub fn json(&self) -> String {
+        let mut document = json!({
+            "conclusion": self.conclusion,
+            "partial": self.partial,
+            "total": self.scores.total(),
+            "areas": BTreeMap::from_iter(directories(self.scores, TABLE_DEPTH)),
+        });
+        if self.scores.scoring == Scoring::ByFeature {
+            document["editions"] = json!(BTreeMap::from_iter(editions(self.scores)));
+            document["features"] = json!(self.scores.features());
+        }
+        format!("{document:#}\n")
+    }
+
+    /// Returns an HTML page that needs neither scripts nor other files.
+    pub fn page(&self) -> String {
+        let tree = Vec::from_iter(self.scores.directories(PAGE_DEPTH));
+        let lists = [
+            ("Features", features(self.scores), FEATURE_RULE),
+            ("Editions", editions(self.scores), ""),
+        ];
+        let page = html! {
+            (DOCTYPE)
+            html lang="en" {
+                head {
+                    meta charset="utf-8";
+                    meta name="viewport" content="width=device-width, initial-scale=1";
+                    title { (self.title()) }
+                    style { (PreEscaped(STYLE)) }
+                }
+                body.wrap {
+                    header {
+                        h1 { (self.title()) }
+                        p.muted { (self.counts()) }
+                        @if let Some(warning) = self.warning() { p.note.warn { (warning) } }
+                    }
+                    section.card {
+                        h2 { @if self.scores.scoring == Scoring::ByModule { "Modules" } @else { "Directories" } }
+                        (branches(&tree))
+                    }
+                    div.side {
+                        @for (title, rows, note) in lists.iter().filter(|(_, rows, _)| !rows.is_empty()) {
+                            section.card {
+                                h2 { (title) }
+                                p.muted { (note) }
+                                @for (name, score) in rows { div.row { (cells(name, *score)) } }
+                            }
+                        }
+                    }
+                }
+            }
+        };
+        page.into_string()
+    }
+
+    /// Returns an SVG image for a README.
+    pub fn badge(&self) -> String {
+        let label = self.scores.suite();
+        let score = self.score();
+        // An image cannot measure its text. A character of this font is about 7 pixels wide.
+        let [left, right] = [label, &score].map(|text| 7 * text.len() + 10);
+        let colour = if self.partial.is_some() {
+            "#8a5700"
+        } else {
+            "#1f5fcc"
+        };
+        let badge = html! {
+            svg xmlns="http://www.w3.org/2000/svg" width=(left + right) height="20" role="img" {
+                title { (self.title()) }
+                rect width=(left) height="20" fill="#555" {}
+                rect x=(left) width=(right) height="20" fill=(colour) {}
+                g fill="#fff" text-anchor="middle" font-family="Verdana,DejaVu Sans,sans-serif" font-size="11" {
+                    text x=(left / 2) y="14" { (label) }
+                    text x=(left + right / 2) y="14" { (score) }
+                }
+            }
+        };
+        badge.into_string() + "\n"
+    }
+}
+
+/// Draws the scores for the end of a run: `built-ins  ######....  61.2 %  14000 of 22876`.
+pub fn overview(scores: &Scores, console: &Console) -> String {
+    let mut areas = directories(scores, 1);
+    areas.push(("all".into(), scores.total()));
+    let tables = [areas, editions(scores)];
+    let names = tables.iter().flatten().map(|(name, _)| name.len());
+    let width = names.max().unwrap_or_default().min(NAME);
+    let digits = scores.total().tests.to_string().len();
+
+    let title = match scores.scoring {
+        Scoring::BySubtest => "Subtests that pass:",
+        _ => "Files that pass in all modes:",
+    };
+    let mut text = console.styled(Style::Strong, title);
+    for rows in tables.iter().filter(|rows| !rows.is_empty()) {
+        text.push('\n');
+        for (name, score) in rows {
+            let name = untrusted_text(name, NAME);
+            let full = (score.passed * BAR_COLUMNS / score.tests.max(1)) as usize;
+            let bar = console.styled(Style::Good, &"█".repeat(full))
+                + &console.styled(Style::Faint, &"·".repeat(BAR_COLUMNS as usize - full));
+            let skipped = clause(
+                ", ",
+                (score.skipped > 0).then_some(score.skipped),
+                " skipped",
+            );
+            text.push_str(&format!(
+                "  {name:width$}  {bar} {:>7}  {:digits$} of {}{skipped}\n",
+                score.percent(),
+                score.passed,
+                score.tests
+            ));
+        }
+    }
+    text + "\n"
+}
+
+/// Returns the rows of the directories down to a depth.
+pub fn directories(scores: &Scores, depth: usize) -> Rows {
+    scores
+        .directories(depth)
+        .into_iter()
+        .map(|(path, score)| (path.join("/"), score))
+        .collect()
+}
+
+/// Returns the rows of the editions.
+pub fn editions(scores: &Scores) -> Rows {
+    scores
+        .editions()
+        .into_iter()
+        .map(|(edition, score)| (edition.to_string(), score))
+        .collect()
+}
+
+/// Returns the rows of the features. An engine that lacks a feature passes its tests that expect an error, so such a score is
+/// marked.
+pub fn features(scores: &Scores) -> Rows {
+    let working = scores.working_features();
+    let mut rows = Rows::new();
+    for (name, score) in scores.features() {
+        let is_doubtful = score.passed > 0 && !working.contains(name);
+        let mark = if is_doubtful {
+            " (only negative tests pass)"
+        } else {
+            ""
+        };
+        rows.push((format!("{name}{mark}"), score));
+    }
+    rows.sort_by_cached_key(|(name, _)| name.to_lowercase());
+    rows
+}
+
+/// Formats the tables of directories and of editions.
+fn tables(scores: &Scores) -> Vec<String> {
+    let mut rows = directories(scores, TABLE_DEPTH);
+    rows.push(("all".into(), scores.total()));
+    match scores.scoring {
+        Scoring::ByFeature => vec![
+            table("area", FILES, &rows),
+            table("edition", FILES, &editions(scores)),
+        ],
+        Scoring::ByModule => vec![table("module", FILES, &rows)],
+        Scoring::BySubtest => vec![table("directory", "of", &rows)],
+    }
+}
+
+/// Returns a name that a tree has chosen as Markdown that shows it.
+fn as_markdown(name: &str) -> String {
+    let mut text = String::new();
+    for letter in untrusted_text(name, SHORT).chars() {
+        if "\\`*[]<>|&~$@".contains(letter) {
+            text.push('\\');
+        }
+        text.push(letter);
+    }
+    text
+}
+
+/// Formats a Markdown table that is also readable as plain text. `total` heads the column of the totals.
+fn table(title: &str, total: &str, rows: &Rows) -> String {
+    let rows = Vec::from_iter(rows.iter().map(|(name, score)| (as_markdown(name), score)));
+    let widths = rows.iter().map(|(name, _)| name.chars().count());
+    // One long name in a record must not widen all rows.
+    let width = widths.fold(title.len(), usize::max).min(100);
+    let mut text = format!("| {title:<width$} | passed | {total:>6} |         | skipped |\n");
+    text.push_str(&format!(
+        "|-{:-<width$}-|-------:|-------:|--------:|--------:|\n",
+        ""
+    ));
+    for (name, score) in &rows {
+        let Score {
+            passed,
+            skipped,
+            tests,
+        } = score;
+        text.push_str(&format!(
+            "| {name:<width$} | {passed:>6} | {tests:>6} | {:>7} | {skipped:>7} |\n",
+            score.percent()
+        ));
+    }
+    text
+}
+
+/// Renders directories, each followed by those below it, as a tree that the reader unfolds.
+fn branches(directories: &[(Vec<&str>, Score)]) -> Markup {
+    let level = directories.first().map_or(0, |(path, _)| path.len());
+    let groups = directories.chunk_by(|_, (next, _)| next.len() > level);
+    html! {
+        @for ((path, score), below) in groups.filter_map(<[_]>::split_first) {
+            @let cells = cells(path.last().unwrap_or(&""), *score);
+            @if below.is_empty() {
+                div.row { (cells) }
+            } @else {
+                details open[level == 1] { summary.row { (cells) } (branches(below)) }
+            }
+        }
+    }
+}
+
+fn cells(name: &str, score: Score) -> Markup {
+    html! {
+        span.name { (on_one_line(name)) }
+        span.number.muted title={ (score.failed()) " fail, " (score.skipped) " skipped" } { (score.passed) " / " (score.tests) }
+        progress value=(score.passed) max=(score.tests) {}
+        span.number { (score.percent()) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flotilla_messages::RunEnd;
+    use insta::assert_snapshot;
+
+    use super::*;
+    use crate::files::conformance::scores::tests::sample;
+
+    fn card<'a>(scores: &'a Scores, partial: Option<&str>) -> ScoreCard<'a> {
+        let end = RunEnd::broken(Default::default(), Default::default(), "no disk".into());
+        ScoreCard {
+            scores,
+            engine: "myjs",
+            partial: partial.map(String::from),
+            conclusion: end.conclusion(),
+        }
+    }
+
+    #[test]
+    fn markdown_has_the_score_in_its_title() {
+        assert_snapshot!(card(&sample(), Some("the run selected only built-ins")).markdown());
+    }
+
+    #[test]
+    fn the_badge_says_if_the_run_was_partial() {
+        assert!(card(&sample(), None).badge().contains(">22.2 %<"));
+        assert!(
+            card(&sample(), Some("why"))
+                .badge()
+                .contains(">22.2 % (partial)<")
+        );
+    }
+
+    #[test]
+    fn the_page_nests_directories_and_escapes_their_names() {
+        let page = card(&sample(), None).page();
+        assert!(page.contains("<title>test262 on myjs: 22.2 %</title>"));
+        assert!(page.contains("&lt;types&gt;") && !page.contains("<types>"));
+        assert_eq!(page.matches("<details open>").count(), 2);
+        assert_eq!(page.matches("<details>").count(), 1);
+    }
+}

@@ -1,0 +1,351 @@
+//! GitHub Actions: failures as annotations, and a summary of the run on the job's page.
+
+use std::path::PathBuf;
+
+use flotilla_judge::own_line;
+use flotilla_messages::{Event, EventKind, ExitCode, Reporter, RunEnd, SourceLine, TestReport};
+use flotilla_os::PathExt;
+
+use crate::files::{AddedReport, ReportFiles};
+use crate::results::context::Context;
+use crate::results::failed_tests::FailedTests;
+use crate::results::failure;
+use crate::results::summary::summary_line;
+use crate::text::format::sentence;
+use crate::text::printable::printable;
+use crate::text::stream::Console;
+
+/// The number of annotations of errors that GitHub shows for each step.
+const MAX_ANNOTATIONS: usize = 10;
+/// The number of flaky tests that the summary names.
+const MAX_FLAKY: usize = 20;
+/// The maximum size of the summary in bytes. GitHub takes 1 MiB from each step.
+const MAX_SUMMARY: usize = 100_000;
+
+/// What GitHub tells the steps of a job.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct GithubStep {
+    /// The file to which the summary is appended (`GITHUB_STEP_SUMMARY`).
+    pub summary: Option<PathBuf>,
+    /// The directory of the repository (`GITHUB_WORKSPACE`). Annotations name files relative to it.
+    pub workspace: Option<PathBuf>,
+}
+
+/// A reporter that prints annotations and writes the summary at the run's end.
+pub struct Github {
+    console: Console,
+    context: Context,
+    workspace: Option<PathBuf>,
+    summary: Option<AddedReport>,
+    failed: FailedTests,
+    /// The annotations of the first failures.
+    annotations: Vec<String>,
+}
+
+impl Github {
+    /// Creates a reporter that prints annotations on `console`. The summary counts as one of the run's reports in `files`.
+    pub fn new(console: Console, context: Context, step: GithubStep, files: &ReportFiles) -> Self {
+        let GithubStep { summary, workspace } = step;
+        let summary = summary.map(|path| files.added_to(&path));
+
+        Self {
+            console,
+            context,
+            workspace,
+            summary,
+            failed: FailedTests::default(),
+            annotations: Vec::new(),
+        }
+    }
+
+    /// Formats `::error file=test/a.js,line=3,title=s/a (default)::FAIL: ended with exit code 1`.
+    fn annotation(&self, report: &TestReport) -> String {
+        let mut properties = Vec::new();
+        if let Some(SourcePlace { file, line }) = SourcePlace::find(report) {
+            let path = self.in_workspace(self.context.root.join(file));
+            let path = path.to_slashed().unwrap_or_else(|| path.to_string_lossy());
+            properties.push(format!("file={}", property(&path)));
+            properties.extend(line.map(|line| format!("line={line}")));
+        }
+        properties.push(format!("title={}", property(&report.name.to_string())));
+        format!(
+            "::error {}::{}",
+            properties.join(","),
+            data(&failure::summary(report))
+        )
+    }
+
+    /// Returns a path relative to the workspace, if it lies there. The root has all links followed, which GitHub's
+    /// variable may not have.
+    fn in_workspace(&self, path: PathBuf) -> PathBuf {
+        let Some(workspace) = &self.workspace else {
+            return path;
+        };
+        let followed = workspace.real_path().unwrap_or_else(|_| workspace.clone());
+        match path
+            .strip_prefix(followed)
+            .or_else(|_| path.strip_prefix(workspace))
+        {
+            Ok(below) => below.to_owned(),
+            Err(_) => path,
+        }
+    }
+
+    fn end(&mut self, end: &RunEnd) {
+        // Failed tests have annotations of their own. Without this one, a step would fail for no visible reason.
+        let conclusion = end.conclusion();
+        let is_explained =
+            conclusion.is_passed() || (conclusion.gaps.is_empty() && self.failed.count() > 0);
+        if !is_explained {
+            let level = if conclusion.exit_code == ExitCode::Success {
+                "warning"
+            } else {
+                "error"
+            };
+            let title = conclusion.headline();
+            let text = data(&conclusion.reasons());
+            self.console
+                .command(&format!("::{level} title={title}::{text}"));
+        }
+        let most = MAX_ANNOTATIONS - usize::from(!is_explained);
+        if self.failed.count() > most {
+            // The last one stands for all others.
+            self.annotations.truncate(most - 1);
+            let more = self.failed.count() - self.annotations.len();
+            self.annotations.push(format!(
+                "::error title=More failures::{more} more tests failed"
+            ));
+        }
+        for annotation in &self.annotations {
+            self.console.command(annotation);
+        }
+        let Some(file) = &self.summary else { return };
+        if let Err(error) = file.write(markdown(end, &self.failed, self.context.shard).as_bytes()) {
+            notice!("runner: {error}");
+        }
+    }
+}
+
+impl Reporter for Github {
+    fn event(&mut self, event: &Event) {
+        match &event.kind {
+            EventKind::Finished(report) if !report.as_expected => {
+                self.failed.note(report);
+                if self.annotations.len() < MAX_ANNOTATIONS {
+                    let annotation = self.annotation(report);
+                    self.annotations.push(annotation);
+                }
+            }
+            EventKind::RunFinished(end) => self.end(end),
+            _ => {}
+        }
+    }
+}
+
+/// Escapes the message of a workflow command.
+fn data(text: &str) -> String {
+    text.replace('%', "%25")
+        .replace('\r', "%0D")
+        .replace('\n', "%0A")
+}
+
+/// Escapes the value of a property.
+fn property(text: &str) -> String {
+    data(text).replace(':', "%3A").replace(',', "%2C")
+}
+
+/// Returns the summary: the counts, the conclusion, and a table of failures up to a limit.
+fn markdown(end: &RunEnd, failed: &FailedTests, (shard, shards): (u32, u32)) -> String {
+    let shard = if shards > 1 {
+        format!(" (shard {} of {shards})", shard + 1)
+    } else {
+        String::new()
+    };
+    let mut text = format!(
+        "### Tests{shard}\n\n{}\n\n",
+        code(&summary_line(&end.summary), false)
+    );
+    let conclusion = end.conclusion();
+    if !conclusion.is_passed() {
+        text.push_str(&format!(
+            "**{}**\n\n",
+            code(&sentence(&conclusion.to_string()), false)
+        ));
+    }
+    if !end.flaky.is_empty() {
+        let names = end
+            .flaky
+            .iter()
+            .take(MAX_FLAKY)
+            .map(|test| code(&test.name.to_string(), true));
+        let more = if end.flaky.len() > MAX_FLAKY {
+            ", ..."
+        } else {
+            ""
+        };
+        text.push_str(&format!(
+            "Flaky: {}{more}\n\n",
+            Vec::from_iter(names).join(", ")
+        ));
+    }
+    if failed.count() == 0 {
+        return text;
+    }
+    text.push_str("| test | failure |\n|---|---|\n");
+    let mut left = failed.count();
+    for (name, why) in failed.iter() {
+        let row = format!(
+            "| {} | {} |\n",
+            code(&name.to_string(), true),
+            code(why, false)
+        );
+        if text.len() + row.len() > MAX_SUMMARY {
+            break;
+        }
+        text.push_str(&row);
+        left -= 1;
+    }
+    if left > 0 {
+        text.push_str(&format!(
+            "\n{left} more failures are in the log and in the reports.\n"
+        ));
+    }
+    text.push('\n');
+    text
+}
+
+/// Returns text that Markdown shows as it is, on one line.
+fn code(text: &str, monospaced: bool) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for char in printable(text.as_bytes(), false).chars() {
+        match char {
+            char if char.is_control() => escaped.push(' '),
+            char if char.is_ascii_punctuation()
+                && !matches!(char, '.' | ',' | '/' | '(' | ')' | '-') =>
+            {
+                escaped.push_str(&format!("&#{};", u32::from(char)));
+            }
+            char => escaped.push(char),
+        }
+    }
+    if monospaced {
+        format!("<code>{escaped}</code>")
+    } else {
+        escaped
+    }
+}
+
+/// A place in the source of a test.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SourcePlace {
+    /// The file, relative to the root.
+    pub file: String,
+    /// The line, from 1, if the output names one.
+    pub line: Option<usize>,
+}
+
+impl SourcePlace {
+    /// Returns the place at which a test failed; `None` if the test has no file.
+    pub fn find(report: &TestReport) -> Option<Self> {
+        let Some(case) = &report.case else {
+            // The test's file cannot be read or is invalid.
+            return Self::named_in(report.why.as_deref()?, &report.name.name);
+        };
+        // The reason of a timeout or an unexpected pass has no place, but the output may name one.
+        let in_output = || {
+            let output = report.output.as_ref()?;
+            own_line(case, &output.stderr.bytes).or_else(|| own_line(case, &output.stdout.bytes))
+        };
+        let place = report.reason().and_then(|reason| reason.place);
+        Some(match place.or_else(in_output) {
+            Some(SourceLine { file, line }) => Self {
+                file,
+                line: Some(line),
+            },
+            None => Self {
+                file: case.source_file()?.to_owned(),
+                line: None,
+            },
+        })
+    }
+
+    /// Returns the place of this test that a message names: `test/d/a.js:3: ...`, `cannot read test/d/a.js: ...`.
+    fn named_in(message: &str, name: &str) -> Option<Self> {
+        message.match_indices(name).find_map(|(at, _)| {
+            let start = message[..at]
+                .rfind(char::is_whitespace)
+                .map_or(0, |blank| blank + 1);
+            let after = &message[at + name.len()..];
+            let extension = after.find(|char: char| char == ':' || char.is_whitespace())?;
+            after.starts_with('.').then(|| Self {
+                file: message[start..at + name.len() + extension].into(),
+                line: number(&after[extension..]),
+            })
+        })
+    }
+}
+
+/// Returns the number of a line, such as 3 from `:3: error`.
+fn number(text: &str) -> Option<usize> {
+    let digits = text.strip_prefix(':')?;
+    let end = digits
+        .find(|char: char| !char.is_ascii_digit())
+        .unwrap_or(digits.len());
+    digits[..end].parse().ok().filter(|number| *number > 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_message_cannot_end_a_command_or_begin_another() {
+        assert_eq!(data("50%\r\n::error::x"), "50%25%0D%0A::error::x");
+        assert_eq!(property("a:b,c%"), "a%3Ab%2Cc%25");
+    }
+
+    #[test]
+    fn markdown_shows_names_as_they_are() {
+        assert_eq!(
+            code("s/a_b (default)", true),
+            "<code>s/a&#95;b (default)</code>"
+        );
+        assert_eq!(
+            code("<b>|`x`\n@me", false),
+            "&#60;b&#62;&#124;&#96;x&#96; &#64;me"
+        );
+        assert_eq!(
+            code("a\u{202e}b", false),
+            "a&#92;u&#123;202e&#125;b",
+            "it turned the rest of the line"
+        );
+    }
+
+    /// The annotation for broken frontmatter had no file.
+    #[test]
+    fn a_test_without_a_case_has_the_place_that_the_reason_names() {
+        let place = |message| SourcePlace::named_in(message, "d/a");
+        let at = |line| {
+            Some(SourcePlace {
+                file: "test/d/a.js".into(),
+                line,
+            })
+        };
+        assert_eq!(
+            place("cannot run the test: test/d/a.js:3: the frontmatter: x"),
+            at(Some(3))
+        );
+        assert_eq!(
+            place("cannot run the test: cannot read test/d/a.js: gone"),
+            at(None)
+        );
+        for other in [
+            "there is no such test",
+            "d/a fails",
+            "d/a",
+            "test/d/ab.js: x",
+        ] {
+            assert_eq!(place(other), None, "{other}");
+        }
+    }
+}

@@ -1,0 +1,183 @@
+//! TAP 13 as Node's `tools/test.py` writes it, for Jenkins and `tap2junit`: `-p tap` and `--logfile`.
+
+use std::fmt::Write as _;
+use std::io::Write;
+
+use flotilla_messages::{Event, EventKind, Outcome, Reporter, RunEnd, TestReport};
+
+use crate::files::LineLog;
+use crate::text::format::clause;
+use crate::text::printable::{on_one_line, printable};
+use crate::text::stream::Console;
+
+/// The number of results that wait for the plan. If listing takes longer, the plan comes last, which TAP allows.
+const MAX_HELD: u64 = 1000;
+
+/// A reporter that writes one test point for each verdict.
+pub struct Tap {
+    write: Box<dyn FnMut(&str)>,
+    /// What waits for the plan; `None` once it is written or put off.
+    held: Option<String>,
+    has_plan: bool,
+    done: u64,
+}
+
+impl Tap {
+    /// Creates a reporter that writes to `console`.
+    pub fn new(mut console: Console) -> Self {
+        Self::over(Box::new(move |text| console.write(text.as_bytes())))
+    }
+
+    /// Creates a reporter that writes to a file, until the first error.
+    pub fn to_file(file: impl Write + 'static) -> Self {
+        let mut log = LineLog::new(file, "--logfile");
+        Self::over(Box::new(move |text| {
+            log.write(&printable(text.as_bytes(), false));
+        }))
+    }
+
+    fn over(write: Box<dyn FnMut(&str)>) -> Self {
+        Self {
+            write,
+            held: Some(String::new()),
+            has_plan: false,
+            done: 0,
+        }
+    }
+
+    fn add(&mut self, text: &str) {
+        match &mut self.held {
+            Some(held) => held.push_str(text),
+            None => (self.write)(text),
+        }
+    }
+
+    fn release(&mut self, planned: Option<u64>) {
+        if let Some(held) = self.held.take() {
+            self.has_plan = planned.is_some();
+            let plan = clause("1..", planned, "\n");
+            (self.write)(&format!("TAP version 13\n{plan}{held}"));
+        }
+    }
+
+    fn end(&mut self, end: &RunEnd) {
+        self.release(None);
+        match end.conclusion().incomplete_because() {
+            Some(gaps) => {
+                // Some readers, such as tap2junit, look only at test points.
+                let number = self.done + 1;
+                let gaps = on_one_line(&gaps);
+                self.add(&format!(
+                    "not ok {number} every test has a verdict\nBail out! {gaps}\n"
+                ));
+            }
+            None if !self.has_plan => self.add(&format!("1..{}\n", self.done)),
+            None => {
+                // The plan counts the tests that a repetition had no time for.
+                for number in (self.done + 1..).take(end.not_run.len()) {
+                    self.add(&format!("ok {number} # skip no time was left\n"));
+                }
+            }
+        }
+    }
+}
+
+impl Reporter for Tap {
+    fn event(&mut self, event: &Event) {
+        match &event.kind {
+            EventKind::Listed {
+                tests,
+                complete: true,
+            } => self.release(Some(*tests)),
+            EventKind::Finished(report) => {
+                self.done += 1;
+                self.add(&test_point(self.done, report));
+                if self.done > MAX_HELD {
+                    self.release(None);
+                }
+            }
+            EventKind::Notice(text) => self.add(&format!("# {}\n", on_one_line(text))),
+            EventKind::RunFinished(end) => self.end(end),
+            _ => {}
+        }
+    }
+}
+
+/// Formats a verdict with its YAML block.
+fn test_point(number: u64, report: &TestReport) -> String {
+    let name = if report.name.variation() == "default" {
+        report.name.path()
+    } else {
+        report.name.to_string()
+    };
+    let name = on_one_line(&name).replace('\\', r"\\").replace('#', r"\#");
+    let case = report.case.as_ref();
+    let is_excused = case.is_some_and(|case| case.excuses(report.outcome));
+    let is_failure = report.counts_as_failure();
+    let is_ok = !is_failure && !is_excused;
+    let directive = match report.skip_reason() {
+        Some(reason) => format!(" # skip {}", on_one_line(reason)),
+        None if !is_failure && case.is_some_and(|case| case.marked_flaky.is_some()) => {
+            " # TODO : Fix flaky test".into()
+        }
+        None => String::new(),
+    };
+    let status = if is_ok { "ok" } else { "not ok" };
+    let millis = report.duration().as_secs_f64() * 1000.0;
+    let details = match report.failed_attempts().next() {
+        _ if is_excused => details("flaky", report),
+        _ if !report.as_expected => details("fail", report),
+        Some(failure) => details("flaky", failure),
+        None => String::new(),
+    };
+    format!(
+        "{status} {number} {name}{directive}\n  ---\n  duration_ms: {millis:.5}\n{details}  ...\n"
+    )
+}
+
+/// Formats what an attempt printed.
+fn details(severity: &str, attempt: &TestReport) -> String {
+    let is_crash = attempt.outcome == Outcome::Crash && severity != "flaky";
+    let mut text = format!(
+        "  severity: {}\n",
+        if is_crash { "crashed" } else { severity }
+    );
+    if let Some(code) = attempt
+        .output
+        .as_ref()
+        .map(|output| output.exit.returncode())
+        .filter(|code| *code != 0)
+    {
+        let _ = writeln!(text, "  exitcode: {code}");
+    }
+    // A first line of our own: YAML takes the indentation of the block from it.
+    let first = match attempt.outcome {
+        Outcome::Timeout => "timeout",
+        _ => attempt
+            .why
+            .as_deref()
+            .map_or("it passed, but was expected not to", str::trim_start),
+    };
+    let printed = attempt
+        .output
+        .iter()
+        .flat_map(|output| [output.stdout.text(), output.stderr.text()]);
+    let stack = format!(
+        "{first}\n{}{}",
+        attempt.difference.as_deref().unwrap_or_default(),
+        String::from_iter(printed)
+    );
+    // YAML does not allow these.
+    let stack = stack.replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}");
+    // Node writes `|-`, which prove cannot read.
+    text.push_str("  stack: |\n");
+    // YAML ends lines at all of these.
+    for line in stack
+        .trim_end()
+        .replace("\r\n", "\n")
+        .split(['\n', '\r', '\u{85}', '\u{2028}', '\u{2029}'])
+    {
+        let _ = writeln!(text, "    {line}");
+    }
+    text
+}

@@ -1,0 +1,553 @@
+//! When and where each attempt of a run ran, and what happened to the machines. The HTML report draws this timeline, and
+//! [`trace`] writes it for Perfetto.
+//!
+//! Events name no slots, and they come late: those of a peer in batches, so that a start and its end may seem
+//! simultaneous. But they keep their order, and the durations are exact. So the order decides the slot, and each attempt
+//! then gets the latest time at which it can have run there.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use flotilla_messages::{
+    CaseId, Event, EventKind, PeerNews, PeerPart, Place, Placement, Reporter, TestName, TestReport,
+    Times, Verdict, Why,
+};
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use crate::html::{micros, shown};
+use crate::results::summary::stop_announcement;
+use crate::text::format::bytes;
+
+/// A machine's part of the timeline.
+#[derive(Debug)]
+pub struct Track {
+    /// The machine's name.
+    pub name: String,
+    /// The slots that were used, each with its attempts in the order of time.
+    pub slots: Vec<Vec<Span>>,
+    /// What else happened, in the order of time.
+    pub marks: Vec<TrackMark>,
+}
+
+/// Something that happened to a machine.
+#[derive(Debug)]
+pub struct TrackMark {
+    /// What it was.
+    pub kind: MarkKind,
+    /// When it began, since the run's start.
+    pub start: Duration,
+    /// When it ended; only a transfer takes time.
+    pub end: Duration,
+    /// The mark's description. Except for a notice, it reads well after the machine's name.
+    pub text: String,
+}
+
+/// The kinds of [`TrackMark`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum MarkKind {
+    /// A peer gets ready: it is asked, receives inputs and lays them out.
+    Transfer,
+    /// A peer that had joined runs no further tests.
+    Loss,
+    /// A peer does not join.
+    Unused,
+    /// The runner told its user something.
+    Notice,
+}
+
+/// What has been seen of a machine so far.
+#[derive(Debug, Default)]
+struct SeenMachine {
+    /// The tests that started there since it last left.
+    started: Vec<CaseId>,
+    spans: Vec<SeenSpan>,
+    marks: Vec<TrackMark>,
+    /// Since when it has been getting ready, and the bytes sent to it since.
+    transfer: Option<(Duration, u64)>,
+    has_joined: bool,
+}
+
+impl SeenMachine {
+    fn mark(&mut self, kind: MarkKind, now: Duration, text: String) {
+        self.marks.push(TrackMark {
+            kind,
+            start: now,
+            end: now,
+            text,
+        });
+    }
+
+    fn join(&mut self, now: Duration, sent: u64) {
+        let start = self.transfer.take().map_or(now, |(since, _)| since);
+        let text = format!("joined ({} sent)", bytes(sent));
+        self.marks.push(TrackMark {
+            kind: MarkKind::Transfer,
+            start,
+            end: now,
+            text,
+        });
+        self.has_joined = true;
+    }
+
+    fn break_off_transfer(&mut self, now: Duration) {
+        if let Some((start, sent @ 1..)) = self.transfer.take() {
+            let text = format!("did not join (at least {} sent)", bytes(sent));
+            self.marks.push(TrackMark {
+                kind: MarkKind::Transfer,
+                start,
+                end: now,
+                text,
+            });
+        }
+    }
+
+    fn leave(&mut self, now: Duration, reason: &str) {
+        self.break_off_transfer(now);
+        if std::mem::take(&mut self.has_joined) {
+            self.mark(MarkKind::Loss, now, format!("left the run: {reason}"));
+        } else {
+            self.mark(MarkKind::Unused, now, format!("is not used: {reason}"));
+        }
+    }
+}
+
+/// An attempt that has started and has no result yet.
+#[derive(Debug)]
+struct OpenSpan {
+    span: Span,
+    place: Place,
+    /// Until when it is believed to have run, if it runs no more.
+    until: Option<Duration>,
+}
+
+/// A reporter that collects the timeline of a run.
+#[derive(Debug, Default)]
+pub struct Timeline {
+    /// The name of the runner's machine, and its number of slots if that is known.
+    local: (String, Option<usize>),
+    /// By the peer's name; the runner's machine is the first.
+    machines: BTreeMap<Option<String>, SeenMachine>,
+    open: BTreeMap<CaseId, OpenSpan>,
+    /// The number of the last attempt of each test that is to be rerun.
+    reruns: BTreeMap<CaseId, u32>,
+    /// The peer that the latest event was about, if any.
+    announced: Option<String>,
+    now: Duration,
+}
+
+impl Timeline {
+    /// Creates the timeline of a runner on this machine, with its number of slots, if known.
+    pub fn new(machine: String, jobs: Option<usize>) -> Self {
+        Self {
+            local: (machine, jobs),
+            ..Self::default()
+        }
+    }
+
+    /// Returns the machines to which anything happened. What is still going on ends with the last event.
+    pub fn tracks(mut self) -> Vec<Track> {
+        while let Some(&test) = self.open.keys().next() {
+            self.abandon(test);
+        }
+        let track = |(peer, mut machine): (Option<String>, SeenMachine)| {
+            machine.break_off_transfer(self.now);
+            let (name, jobs) = peer.map_or_else(|| self.local.clone(), |peer| (peer, None));
+            Track {
+                name,
+                slots: lay_out(machine.spans, jobs),
+                marks: machine.marks,
+            }
+        };
+        let tracks = self.machines.into_iter().map(track);
+        tracks
+            .filter(|track| !track.slots.is_empty() || !track.marks.is_empty())
+            .collect()
+    }
+
+    fn machine(&mut self, peer: Option<&str>) -> &mut SeenMachine {
+        self.machines.entry(peer.map(str::to_owned)).or_default()
+    }
+
+    fn result(&mut self, report: &TestReport) {
+        let test = report.test;
+        let duration = report.duration();
+        let ended = self.now;
+        if self
+            .open
+            .get(&test)
+            .is_some_and(|open| open.place != report.place)
+        {
+            self.abandon(test);
+        }
+        let started = self.open.remove(&test).map(|open| open.span.start);
+        if report.output.is_none() {
+            return;
+        }
+        // The starts of confirmations and of second copies are not reported.
+        let start = started.unwrap_or(ended.saturating_sub(duration));
+        let name = report.name.clone();
+        let verdict = Some(report.verdict());
+        let span = Span {
+            test,
+            name,
+            start,
+            duration,
+            verdict,
+            times: report.times,
+        };
+        self.machine(report.place.peer())
+            .spans
+            .push(SeenSpan { span, ended });
+    }
+
+    /// Ends the open attempt of a test, if there is one, without a result.
+    fn abandon(&mut self, test: CaseId) {
+        let Some(OpenSpan {
+            mut span,
+            place,
+            until,
+        }) = self.open.remove(&test)
+        else {
+            return;
+        };
+        let ended = until.unwrap_or(self.now);
+        span.duration = ended.saturating_sub(span.start);
+        self.machine(place.peer())
+            .spans
+            .push(SeenSpan { span, ended });
+    }
+
+    fn placed(&mut self, placement: &Placement) {
+        match (&placement.why, self.open.get_mut(&placement.test)) {
+            // The attempt on the peer has ended, and no event says when.
+            (Why::Confirmation { .. }, Some(open)) => open.until = Some(open.span.start),
+            (Why::Late { .. }, _) => {}
+            _ => self.abandon(placement.test),
+        }
+    }
+
+    fn peer(&mut self, PeerNews { peer, part }: &PeerNews) {
+        let now = self.now;
+        self.announced = Some(peer.clone());
+        let machine = self.machine(Some(peer));
+        match part {
+            PeerPart::Asked => {
+                machine.break_off_transfer(now);
+                machine.transfer = Some((now, 0));
+            }
+            PeerPart::Joined { sent } => machine.join(now, *sent),
+            // To wait for a busy peer is no transfer.
+            PeerPart::Idle { .. } => machine.break_off_transfer(now),
+            PeerPart::Out { reason } => {
+                machine.leave(now, reason);
+                // The attempts of this peer stay open: some may have ended long ago, with results that wait for their confirmation.
+                for test in std::mem::take(&mut machine.started) {
+                    if let Some(open) = self
+                        .open
+                        .get_mut(&test)
+                        .filter(|open| open.place.peer() == Some(peer))
+                    {
+                        open.until.get_or_insert(now);
+                    }
+                }
+            }
+        }
+    }
+}
+
+impl Reporter for Timeline {
+    fn event(&mut self, event: &Event) {
+        let now = self.now.max(event.elapsed);
+        self.now = now;
+        let announced = self.announced.take();
+        match &event.kind {
+            EventKind::Started {
+                test, name, place, ..
+            } => {
+                self.abandon(*test);
+                let duration = Duration::ZERO;
+                let times = Times::default();
+                let span = Span {
+                    test: *test,
+                    name: name.clone(),
+                    start: now,
+                    duration,
+                    verdict: None,
+                    times,
+                };
+                self.machine(place.peer()).started.push(*test);
+                self.open.insert(
+                    *test,
+                    OpenSpan {
+                        span,
+                        place: place.clone(),
+                        until: None,
+                    },
+                );
+            }
+            EventKind::Rerun(report) => {
+                self.result(report);
+                self.reruns.insert(report.test, report.attempt);
+            }
+            EventKind::Finished(report) => match self.reruns.remove(&report.test) {
+                // The rerun came to nothing, and the attempt before it is the verdict.
+                Some(attempt) if attempt == report.attempt => self.abandon(report.test),
+                _ => self.result(report),
+            },
+            EventKind::Placed(placement) => self.placed(placement),
+            EventKind::Peer(news) => self.peer(news),
+            EventKind::Sending { peer, sent, .. } => {
+                self.machine(Some(peer)).transfer.get_or_insert((now, 0)).1 = *sent;
+            }
+            // This notice only repeats the news of a peer that came just before it.
+            EventKind::Notice(text) if announced.is_some_and(|peer| text.starts_with(&peer)) => {}
+            EventKind::Notice(text) => self.machine(None).mark(MarkKind::Notice, now, text.clone()),
+            EventKind::Stopping(reason) => {
+                self.machine(None)
+                    .mark(MarkKind::Notice, now, stop_announcement(*reason).into());
+            }
+            _ => {}
+        }
+    }
+}
+
+/// One attempt in the timeline.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Span {
+    /// The test.
+    pub test: CaseId,
+    /// The test's names.
+    pub name: TestName,
+    /// The time between the run's start and its own.
+    pub start: Duration,
+    /// How long its process ran. Without a verdict: how long it was believed to run.
+    pub duration: Duration,
+    /// The test's result; `None` if it had none that counts.
+    pub verdict: Option<Verdict>,
+    /// The time that it took besides.
+    pub times: Times,
+}
+
+impl Span {
+    /// The time between the run's start and its end.
+    pub fn end(&self) -> Duration {
+        self.start.saturating_add(self.duration)
+    }
+}
+
+/// An attempt as the events show it.
+#[derive(Debug)]
+pub struct SeenSpan {
+    /// The attempt. Its start is the time at which that became known.
+    pub span: Span,
+    /// The time at which its end became known.
+    pub ended: Duration,
+}
+
+impl SeenSpan {
+    fn latest_end(&self) -> Duration {
+        self.ended.min(self.span.end())
+    }
+}
+
+/// Returns the slots, each with its attempts in the order of time and without overlaps. `jobs` is the machine's number of
+/// slots, if it is known.
+fn lay_out(mut seen: Vec<SeenSpan>, jobs: Option<usize>) -> Vec<Vec<Span>> {
+    seen.sort_by_key(|one| (one.span.start, one.ended));
+    let mut slots: Vec<Vec<SeenSpan>> = Vec::new();
+    // The slots by the reported end of their last attempts, and by the latest possible one.
+    let mut by_report = BTreeSet::new();
+    let mut by_end = BTreeSet::new();
+    for one in seen {
+        // A slot whose end was reported is surely free, and the last one to report is the one that goes on.
+        let reported = by_report.range(..=(one.span.start, usize::MAX)).next_back();
+        let is_full = Some(slots.len()) == jobs;
+        let likely = by_end
+            .first()
+            .filter(|(end, _)| is_full || *end <= one.span.start);
+        let slot = reported.or(likely).map_or(slots.len(), |(_, slot)| *slot);
+        match slots.get(slot).and_then(|slot| slot.last()) {
+            Some(last) => {
+                by_report.remove(&(last.ended, slot));
+                by_end.remove(&(last.latest_end(), slot));
+            }
+            None => slots.push(Vec::new()),
+        }
+        by_report.insert((one.ended, slot));
+        by_end.insert((one.latest_end(), slot));
+        slots[slot].push(one);
+    }
+    slots.into_iter().map(timed).collect()
+}
+
+/// Moves each attempt of a slot back until it ends before that was known, and before the next one starts.
+fn timed(mut slot: Vec<SeenSpan>) -> Vec<Span> {
+    let mut next = Duration::MAX;
+    for one in slot.iter_mut().rev() {
+        next = one.latest_end().min(next).saturating_sub(one.span.duration);
+        one.span.start = next;
+    }
+    // A peer may claim durations for which the run had no time.
+    let mut free = Duration::ZERO;
+    let after_another = |SeenSpan { mut span, .. }| {
+        span.start = span.start.max(free);
+        free = span.end();
+        span
+    };
+    slot.into_iter().map(after_another).collect()
+}
+
+/// Returns the trace: a JSON object with one event on each line.
+pub fn trace(tracks: &[Track]) -> String {
+    let mut lines = Vec::new();
+    // As on Linux, which Perfetto assumes: no two threads share a number, and a process has that of its first one.
+    let mut pid = 1;
+    for track in tracks {
+        let mut add = |thread: usize, mut event: Value| {
+            event["pid"] = pid.into();
+            event["tid"] = (pid + thread).into();
+            lines.push(event.to_string());
+        };
+        add(0, naming("process_name", &track.name));
+        add(0, naming("thread_name", "events"));
+        for mark in &track.marks {
+            add(0, mark_event(mark));
+        }
+        // Viewers sort threads by name.
+        let digits = track.slots.len().to_string().len();
+        for (slot, spans) in (1..).zip(&track.slots) {
+            add(
+                slot,
+                naming("thread_name", &format!("slot {slot:0digits$}")),
+            );
+            for span in spans.iter() {
+                add(slot, span_event(span));
+            }
+        }
+        pid += 1 + track.slots.len();
+    }
+    format!(
+        "{{\"displayTimeUnit\":\"ms\",\"traceEvents\":[\n{}\n]}}\n",
+        lines.join(",\n")
+    )
+}
+
+fn naming(what: &str, name: &str) -> Value {
+    json!({"ph": "M", "name": what, "args": {"name": shown(name)}})
+}
+
+fn mark_event(mark: &TrackMark) -> Value {
+    let name = shown(&mark.text);
+    let start = micros(mark.start);
+    match mark.kind {
+        MarkKind::Transfer => {
+            json!({"ph": "X", "cat": mark.kind, "name": name, "ts": start, "dur": micros(mark.end) - start})
+        }
+        _ => json!({"ph": "i", "s": "t", "cat": mark.kind, "name": name, "ts": start}),
+    }
+}
+
+fn span_event(span: &Span) -> Value {
+    let category = match span.verdict {
+        Some(Verdict {
+            as_expected: true, ..
+        }) => "expected",
+        Some(_) => "unexpected",
+        None => "uncounted",
+    };
+    let args = span.verdict.map_or(json!({}), |verdict| {
+        let queued = micros(span.times.queued);
+        let transfer = micros(span.times.transfer);
+        json!({"verdict": verdict.as_str(), "queued_us": queued, "transfer_us": transfer})
+    });
+    let name = shown(&span.name.to_string());
+    let start = micros(span.start);
+    json!({"ph": "X", "cat": category, "name": name, "ts": start, "dur": micros(span.end()) - start, "args": args})
+}
+
+#[cfg(test)]
+mod tests {
+    use flotilla_messages::TestCase;
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// Lays out attempts that are given as reported start, duration and reported end. Returns their starts and ends.
+    fn laid_out(attempts: &[[u64; 3]], jobs: Option<usize>) -> Vec<Vec<(u128, u128)>> {
+        let seen = |times: &[u64; 3]| {
+            let [start, duration, ended] = times.map(Duration::from_micros);
+            let name = TestCase::for_tests("a").name;
+            let span = Span {
+                test: CaseId(0),
+                name,
+                start,
+                duration,
+                verdict: None,
+                times: Times::default(),
+            };
+            SeenSpan { span, ended }
+        };
+        let slots = lay_out(attempts.iter().map(seen).collect(), jobs);
+        let times = |span: &Span| (span.start.as_micros(), span.end().as_micros());
+        slots
+            .iter()
+            .map(|slot| slot.iter().map(times).collect())
+            .collect()
+    }
+
+    #[test]
+    fn attempts_of_one_batch_follow_one_another() {
+        let batch = [[100, 30, 101], [102, 30, 103], [104, 30, 105]];
+        assert_eq!(laid_out(&batch, None), [[(15, 45), (45, 75), (75, 105)]]);
+    }
+
+    #[test]
+    fn a_result_that_was_held_back_does_not_keep_its_slot() {
+        assert_eq!(
+            laid_out(&[[0, 10, 500], [11, 10, 21]], None),
+            [[(0, 10), (11, 21)]]
+        );
+    }
+
+    #[test]
+    fn a_machine_gets_no_more_slots_than_it_is_known_to_have() {
+        let attempts = [[5, 10, 15], [14, 10, 24]];
+        assert_eq!(laid_out(&attempts, None), [[(5, 15)], [(14, 24)]]);
+        assert_eq!(laid_out(&attempts, Some(1)), [[(4, 14), (14, 24)]]);
+    }
+
+    /// Regression: this took minutes.
+    #[test]
+    fn very_many_attempts_at_once_are_laid_out() {
+        assert_eq!(laid_out(&vec![[0, 9, 9]; 60_000], None).len(), 60_000);
+    }
+
+    proptest! {
+        #[test]
+        fn any_attempts_keep_their_durations_and_never_overlap(
+            attempts in vec([0..99_u64, 0..99, 0..99], 0..30),
+            jobs in prop::option::of(0..4_usize),
+        ) {
+            let slots = laid_out(&attempts, jobs);
+            prop_assert!(slots.iter().all(|slot| slot.is_sorted_by(|one, next| one.1 <= next.0)));
+            let drawn: u128 = slots.iter().flatten().map(|(start, end)| end - start).sum();
+            prop_assert_eq!(drawn, attempts.iter().map(|times| u128::from(times[1])).sum::<u128>());
+        }
+
+        #[test]
+        fn batches_add_no_slots(durations in vec(vec(1..50_u64, 1..20), 1..5), batch in 1..200_u64) {
+            let reported = |time: u64| time.next_multiple_of(batch) * 10_000 + time;
+            let mut attempts = Vec::new();
+            for slot in &durations {
+                slot.iter().fold(0, |start, duration| {
+                    attempts.push([reported(start), duration * 10_000, reported(start + duration)]);
+                    start + duration
+                });
+            }
+            prop_assert_eq!(laid_out(&attempts, None).len(), durations.len());
+        }
+    }
+}

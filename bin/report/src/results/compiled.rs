@@ -1,0 +1,171 @@
+//! Files that are put together for tests, written to where people find them: those of failed tests into the cache, and
+//! with `--keep-compiled` all of them.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+use std::{fs, io};
+
+use flotilla_messages::recipe::harness_path;
+use flotilla_messages::{Recipe, TestCase};
+use flotilla_os::ReadRoot;
+
+use crate::record::RecordedCases;
+
+/// The maximum number of tests of a run whose files stay for the commands of failures: some 50 kB each.
+const MAX_TESTS: usize = 100;
+/// The number of runs whose files stay.
+const MAX_RUNS: usize = 10;
+
+/// Writes a test's file below `dir`, the harness that is read first, and links to what the test imports. Returns the path
+/// of the file.
+///
+/// # Errors
+/// A file of the tree cannot be read, or a file below `dir` cannot be written.
+pub fn write(dir: &Path, root: &ReadRoot, case: &TestCase, recipe: &Recipe) -> io::Result<PathBuf> {
+    let assembled = recipe
+        .assemble(root, |path| root.read(path))
+        .map_err(io::Error::other)?;
+    // The tree chooses the names here, also those of the links.
+    let kept = root.directory_destination(dir).create_directory()?;
+    let path = kept_path(Path::new(""), case);
+    let parent = path.parent().unwrap_or(Path::new(""));
+    kept.create_dirs(parent)?;
+    kept.replace(&path, &assembled.file)?;
+    if let Some(harness) = assembled.harness {
+        kept.replace(&harness_path(&path), &harness)?;
+    }
+    for beside in &recipe.beside {
+        let Some(name) = Path::new(beside).file_name() else {
+            continue;
+        };
+        match kept.link(&parent.join(name), &root.join(beside)) {
+            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(dir.join(path))
+}
+
+/// Returns the path under which a test's file is kept: `NAME.default.js`, `NAME.strict.js` or `NAME.module.js`. The
+/// harness that is read first is kept as `NAME.default.harness.js`. Files that the test imports are beside it under
+/// their own names, which the test itself may have.
+pub fn kept_path(dir: &Path, case: &TestCase) -> PathBuf {
+    let half = case.name.detail.as_deref().unwrap_or("default");
+    dir.join(format!("{}.{half}.js", case.name.name))
+}
+
+/// The files of tests that failed, so that the commands in the reports of failures work. Clones share their content.
+#[derive(Clone, Debug, Default)]
+pub struct FailedFiles {
+    /// The directory of all runs; `None` if there is no place for one.
+    place: Option<PathBuf>,
+    /// The path of each test's file, by the test's id; `None` if it could not be written.
+    files: Arc<Mutex<BTreeMap<String, Option<PathBuf>>>>,
+    /// In a replay, which writes no files: what the log says of those that the run wrote.
+    recorded: Option<Arc<RecordedCases>>,
+}
+
+impl FailedFiles {
+    /// Creates the set for one run. Its files go to a directory below `place`, which also has those of earlier runs.
+    pub fn below(place: Option<PathBuf>) -> Self {
+        Self {
+            place,
+            ..Self::default()
+        }
+    }
+
+    /// Creates the set of a recorded run.
+    pub fn recorded(cases: Arc<RecordedCases>) -> Self {
+        Self {
+            recorded: Some(cases),
+            ..Self::default()
+        }
+    }
+
+    /// Returns the path of the file of the test with this id, if it was written.
+    pub fn written(&self, id: &str) -> Option<PathBuf> {
+        flotilla_os::lock(&self.files).get(id)?.clone()
+    }
+
+    /// Returns the path of a test's file, after writing it. `None` if that is not possible, or if too many tests failed.
+    pub fn path(&self, root: &ReadRoot, case: &TestCase, recipe: &Recipe) -> Option<PathBuf> {
+        if let Some(recorded) = &self.recorded {
+            return recorded.compiled_file(&case.id);
+        }
+        let place = self.place.as_ref()?;
+        let mut files = flotilla_os::lock(&self.files);
+        if let Some(known) = files.get(&case.id) {
+            return known.clone();
+        }
+        if files.len() >= MAX_TESTS {
+            return None;
+        }
+        if files.is_empty() {
+            flotilla_os::create_dirs(place).ok()?;
+            remove_old(place);
+        }
+        let dir = place.join(std::process::id().to_string());
+        let written = write(&dir, root, case, recipe);
+        let path = written
+            .inspect_err(|error| {
+                log::info!("cannot keep the assembled file of {}: {error}", case.name);
+            })
+            .ok();
+        files.insert(case.id.clone(), path.clone());
+        path
+    }
+}
+
+/// Removes the files of all runs but the last ones. What cannot be removed now may be removed by the next run.
+fn remove_old(place: &Path) {
+    let Ok(entries) = place.read_dir() else {
+        return;
+    };
+    let changed =
+        |entry: fs::DirEntry| Some((entry.metadata().ok()?.modified().ok()?, entry.path()));
+    let mut runs: Vec<_> = entries.flatten().filter_map(changed).collect();
+    runs.sort();
+    for (_, path) in runs.iter().rev().skip(MAX_RUNS - 1) {
+        if let Err(error) = fs::remove_dir_all(path) {
+            log::debug!("cannot remove {}: {error}", path.display());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flotilla_messages::Part;
+
+    use super::*;
+
+    #[test]
+    fn the_files_of_the_last_runs_stay() {
+        let dir = tempfile::tempdir().unwrap();
+        for run in 0..2 * MAX_RUNS {
+            fs::create_dir(dir.path().join(format!("run-{run}"))).unwrap();
+        }
+        let recipe = Recipe {
+            parts: vec![Part::Text("1;".into())],
+            ..Recipe::default()
+        };
+        let case = |n: usize| TestCase {
+            id: n.to_string(),
+            ..TestCase::for_tests(&format!("a/{n}"))
+        };
+        let files = FailedFiles::below(Some(dir.path().to_owned()));
+        let path = |n| files.path(&"/".into(), &case(n), &recipe);
+        let first = path(0).unwrap();
+        assert!(
+            first.ends_with("a/0.default.js") && first.is_file(),
+            "{first:?}"
+        );
+        assert_eq!(dir.path().read_dir().unwrap().count(), MAX_RUNS);
+        assert!((1..MAX_TESTS).all(|n| path(n).is_some()));
+        assert_eq!((path(MAX_TESTS), path(0)), (None, Some(first)));
+        assert_eq!(
+            FailedFiles::default().path(&"/".into(), &case(0), &recipe),
+            None
+        );
+    }
+}

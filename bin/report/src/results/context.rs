@@ -1,0 +1,316 @@
+//! The reporters' data about the machine that runs the tests.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+
+use flotilla_messages::{ProcessSetup, System, TestCase, TestName, TestReport, shell_words};
+use flotilla_os::ReadRoot;
+use flotilla_suites::Framework;
+
+use crate::record::{RunInfo, RunReader, ShardForm, os_string, text_of};
+use crate::results::compiled::{FailedFiles, kept_path};
+
+/// How many failures get a [block](crate::Blocks).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BlockCount {
+    /// Only tests that could not run: the run writes the others to a list.
+    None,
+    /// A few, with the part of their output that adds something.
+    Few,
+    /// All, with their whole output.
+    All,
+}
+
+/// Of which tests the output is shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ShownOutput {
+    /// Of those whose outcome was not expected.
+    pub failed: bool,
+    /// Of the others.
+    pub passed: bool,
+    /// How many failures our own styles show.
+    pub blocks: BlockCount,
+    /// Whether a block has the engine's own command on a terminal too. In a pipe it always has.
+    pub command: bool,
+}
+
+impl Default for ShownOutput {
+    fn default() -> Self {
+        Self {
+            failed: true,
+            passed: false,
+            blocks: BlockCount::Few,
+            command: false,
+        }
+    }
+}
+
+/// The data that reporters need to show failures.
+#[derive(Clone, Debug)]
+#[cfg_attr(test, derive(Default))]
+pub struct Context {
+    /// The root of the tree on this machine.
+    pub root: ReadRoot,
+    /// Whether the run has `--sandbox`.
+    pub is_sandboxed: bool,
+    /// The command words that start the built-in shell.
+    pub builtin: Vec<OsString>,
+    /// Of which tests the output is shown.
+    pub shows: ShownOutput,
+    /// Which failures were already reported in full.
+    pub reported: Reported,
+    /// The directory for the files that are put together for tests, if all are kept.
+    pub kept: Option<PathBuf>,
+    /// The assembled files of tests that failed.
+    pub failed_files: FailedFiles,
+    /// The command words that run tests of this tree again, with the same engine; the tests' names are appended.
+    pub again: Vec<OsString>,
+    /// The variables with settings that belong before these words.
+    pub again_env: BTreeMap<String, String>,
+    /// The shortest command that does the same where the run was started; empty if none is known.
+    pub test_command: String,
+    /// Whether the run updates the files of expected output.
+    pub updates_expected: bool,
+    /// What chose the tests, apart from the shard: [`RunInfo::selection`].
+    pub selection: String,
+    /// The shard that the run executes, from 0, and the number of shards.
+    pub shard: (u32, u32),
+    /// The name of the V8 framework that the run follows (`--framework`), such as `standard_runner`.
+    pub framework: &'static str,
+    /// The name of the tree, if it is a project with suites of its own choice.
+    pub project: Option<String>,
+}
+
+impl Context {
+    /// The [selection](Self::selection) of a run without TESTS and filters.
+    pub const ALL_TESTS: &str = "all tests";
+
+    /// Returns the context of a run in this tree that has no tests.
+    pub fn new(root: ReadRoot) -> Self {
+        Self {
+            root,
+            is_sandboxed: false,
+            builtin: Vec::new(),
+            shows: ShownOutput::default(),
+            reported: Reported::default(),
+            kept: None,
+            failed_files: FailedFiles::default(),
+            again: Vec::new(),
+            again_env: BTreeMap::new(),
+            test_command: String::new(),
+            updates_expected: false,
+            selection: String::new(),
+            shard: (0, 1),
+            framework: "",
+            project: None,
+        }
+    }
+
+    /// Returns `info` with what [`Self::from_record`] needs.
+    pub fn recorded_in(&self, info: RunInfo) -> RunInfo {
+        let (index, count) = self.shard;
+        RunInfo {
+            root: text_of(self.root.as_os_str()),
+            builtin_argv: self.builtin.iter().map(text_of).collect(),
+            compiled_dir: self.kept.as_ref().map(text_of),
+            again_argv: self.again.iter().map(text_of).collect(),
+            again_env: self.again_env.clone(),
+            test_command: self.test_command.clone(),
+            shard: (count > 1).then_some(ShardForm {
+                number: index + 1,
+                count,
+                divided: None,
+            }),
+            selection: self.selection.clone(),
+            project: self.project.clone(),
+            framework: self.framework.into(),
+            ..info
+        }
+    }
+
+    /// Returns the context of a recorded run. Its paths are only to be shown.
+    pub fn from_record(reader: &RunReader) -> Self {
+        let info = reader.info();
+        let words = |words: &[String]| words.iter().map(|word| os_string(word)).collect();
+        let is_repeated = reader
+            .header()
+            .rounds
+            .is_some_and(|rounds| rounds.count != Some(1));
+        let frameworks = [Framework::StandardRunner, Framework::NumFuzzer].map(Framework::as_str);
+        Self {
+            root: ReadRoot::new(os_string(&info.root)),
+            is_sandboxed: info.request.subject.contains_key("sandbox"),
+            builtin: words(&info.builtin_argv),
+            shows: ShownOutput::default(),
+            reported: Reported::new(is_repeated, usize::MAX),
+            kept: info.compiled_dir.as_ref().map(|dir| os_string(dir).into()),
+            failed_files: FailedFiles::recorded(reader.cases()),
+            selection: info.selection.clone(),
+            project: info.project.clone(),
+            again: words(&info.again_argv),
+            again_env: info.again_env.clone(),
+            test_command: info.test_command.clone(),
+            updates_expected: false,
+            shard: info.shard.as_ref().map_or((0, 1), |shard| {
+                (shard.number.saturating_sub(1), shard.count)
+            }),
+            framework: frameworks
+                .into_iter()
+                .find(|name| *name == info.framework)
+                .unwrap_or_default(),
+        }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn for_tests() -> Self {
+        Self {
+            root: "/root-of-tree".into(),
+            builtin: vec!["runner".into(), "shell".into()],
+            again: vec!["runner".into()],
+            test_command: "runner".into(),
+            shard: (0, 1),
+            framework: "standard_runner",
+            ..Self::default()
+        }
+    }
+
+    /// Returns the system for whose shell commands are written: the one on which the run was.
+    pub fn system(&self) -> System {
+        System::of_path(&self.root)
+    }
+
+    /// Returns all that chose the tests. Runs for which it is equal differ in their tests only if the tree does.
+    pub fn selection_with_shard(&self) -> String {
+        match self.shard {
+            (_, 0 | 1) => self.selection.clone(),
+            (index, count) if self.selection == Self::ALL_TESTS => {
+                format!("shard {} of {count}", index + 1)
+            }
+            (index, count) => format!("{} (shard {} of {count})", self.selection, index + 1),
+        }
+    }
+
+    /// Returns the command words of a test's process. Files that were put together for it and are not kept have the names
+    /// that `--keep-compiled` would give them.
+    pub fn argv(&self, case: &TestCase) -> Vec<OsString> {
+        let dir = self.kept.as_deref().unwrap_or(Path::new(""));
+        self.argv_with(case, &kept_path(dir, case))
+    }
+
+    fn argv_with(&self, case: &TestCase, compiled: &Path) -> Vec<OsString> {
+        case.argv(&self.root, &self.builtin, Some(compiled))
+    }
+
+    /// Returns a test's command for pasting into a shell. If the test's file was put together and not kept, or if it
+    /// needs an input, a service or a directory of its own, the command runs this test again, and nothing else.
+    pub fn command(&self, case: &TestCase) -> Vec<u8> {
+        let needs_runner = case.service.is_some()
+            || case
+                .process
+                .as_deref()
+                .is_some_and(ProcessSetup::needs_runner);
+        if !needs_runner && (case.recipe.is_none() || self.kept.is_some()) {
+            return self.direct(case, &self.argv(case));
+        }
+        let name = self.typed_name(&case.name);
+        let argv = [&self.again[..], &[name.into()]].concat();
+        shell_words::command(self.system(), &self.again_env, &[], &argv)
+    }
+
+    /// Returns the word that selects this test on a command line.
+    pub fn typed_name(&self, name: &TestName) -> String {
+        // The runs of a repeated test have names that no command line knows.
+        if self.reported.is_repeated() {
+            name.path()
+        } else {
+            name.to_string()
+        }
+    }
+
+    /// Returns the command of a test that failed: its own, if its file can be kept.
+    pub fn failed_command(&self, case: &TestCase) -> Vec<u8> {
+        if self.kept.is_none()
+            && let Some(recipe) = &case.recipe
+            && let Some(path) = self.failed_files.path(&self.root, case, recipe)
+        {
+            return self.direct(case, &self.argv_with(case, &path));
+        }
+        self.command(case)
+    }
+
+    fn direct(&self, case: &TestCase, argv: &[OsString]) -> Vec<u8> {
+        shell_words::command_in(&self.root, &case.env, &case.unset_env, argv)
+    }
+}
+
+/// How much is shown of a failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Extent {
+    /// All of it.
+    Full,
+    /// Nothing: it is the first one that is left out.
+    FirstLeftOut,
+    /// The failure is not shown.
+    Nothing,
+}
+
+/// The failures that V8's styles have already reported. Clones share their content.
+#[derive(Clone, Debug)]
+pub struct Reported {
+    /// Whether each test runs several times.
+    repeated: bool,
+    /// The number of failures that are all reported in full.
+    limit: usize,
+    state: Arc<Mutex<ReportedState>>,
+}
+
+#[derive(Debug, Default)]
+struct ReportedState {
+    /// The test's id and outcome of each failure, if tests run several times.
+    seen: BTreeSet<String>,
+    count: usize,
+}
+
+impl Default for Reported {
+    /// Creates the set for a run that reports every failure in full, and in which each test runs once.
+    fn default() -> Self {
+        Self::new(false, usize::MAX)
+    }
+}
+
+impl Reported {
+    /// Creates the set for a run that reports at most `limit` failures in full. `repeated` tells whether each test runs
+    /// several times.
+    pub fn new(repeated: bool, limit: usize) -> Self {
+        Self {
+            repeated,
+            limit,
+            state: Arc::default(),
+        }
+    }
+
+    /// Returns whether each test runs several times, so that runs of one test have names of their own.
+    pub fn is_repeated(&self) -> bool {
+        self.repeated
+    }
+
+    /// Adds a failure, and returns how much of it should be shown: nothing if the test failed in the same way before.
+    pub fn add(&self, report: &TestReport) -> Extent {
+        let mut state = flotilla_os::lock(&self.state);
+        if self.repeated
+            && !state
+                .seen
+                .insert(format!("{} {}", report.id, report.outcome))
+        {
+            return Extent::Nothing;
+        }
+        state.count = state.count.saturating_add(1);
+        match state.count.checked_sub(self.limit) {
+            None | Some(0) => Extent::Full,
+            Some(1) => Extent::FirstLeftOut,
+            Some(_) => Extent::Nothing,
+        }
+    }
+}

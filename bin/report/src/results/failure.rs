@@ -1,0 +1,448 @@
+//! The words for a failure that all reports share, and its full report in the form of V8's runner.
+
+use std::borrow::Cow;
+
+use flotilla_messages::confinement::{PEERS_CONFINE, denial};
+use flotilla_messages::output::cut_note;
+use flotilla_messages::{Captured, Exit, Outcome, TestReport, shell_words};
+
+use crate::results::context::{Context, Extent};
+use crate::text::format::{clause, seconds};
+use crate::text::printable::printable;
+use crate::text::stream::{Console, Style};
+
+/// Returns what is shown of a test that has ended, ready to print: a failure in full, and the output of another test if
+/// that was requested. Otherwise empty.
+pub fn block(report: &TestReport, context: &Context, console: &Console) -> Vec<u8> {
+    if report.as_expected {
+        return [
+            refuted(report, context, console),
+            output_of_passed(report, context, console),
+        ]
+        .concat();
+    }
+    headed(
+        &format!("=== {} ===", report.name),
+        report,
+        context,
+        console,
+    )
+}
+
+/// Returns the report of an unexpected attempt whose test will run again.
+pub fn rerun(report: &TestReport, context: &Context, console: &Console) -> Vec<u8> {
+    let mut block = block(report, context, console);
+    if !block.is_empty() {
+        block.extend(b"Rerunning it.\n");
+    }
+    block
+}
+
+/// Returns what is shown of all attempts at a test, one after the other. V8 shows only the first one.
+pub fn blocks(report: &TestReport, context: &Context, console: &Console) -> Vec<u8> {
+    let flaky = if report.flaky() { " (flaky)" } else { "" };
+    let head = format!("=== {}{flaky} ===", report.name);
+    let shown = report.attempts().flat_map(|attempt| {
+        if attempt.as_expected {
+            output_of_passed(attempt, context, console)
+        } else {
+            headed(&head, attempt, context, console)
+        }
+    });
+    refuted(report, context, console)
+        .into_iter()
+        .chain(shown)
+        .collect()
+}
+
+/// Returns the report of a failure that only a peer had. Those that its confinement explains have a notice instead.
+fn refuted(report: &TestReport, context: &Context, console: &Console) -> Vec<u8> {
+    let Some(attempt) = report
+        .refuted
+        .as_deref()
+        .filter(|attempt| !attempt.as_expected)
+    else {
+        return Vec::new();
+    };
+    if attempt.output.as_ref().and_then(denial).is_some() {
+        return Vec::new();
+    }
+    let peer = report.differs_on().unwrap_or_default();
+    headed(
+        &format!("=== {} (only on {peer}) ===", report.name),
+        attempt,
+        context,
+        console,
+    )
+}
+
+/// Returns the output of a test that ended as expected, if it printed anything and that is to be shown.
+fn output_of_passed(report: &TestReport, context: &Context, console: &Console) -> Vec<u8> {
+    let streams = if context.shows.passed {
+        streams(report, console)
+    } else {
+        String::new()
+    };
+    if streams.is_empty() {
+        return Vec::new();
+    }
+    let head = console.styled(
+        Style::Strong,
+        &format!("=== {}: {} ===", report.name, report.verdict()),
+    );
+    [head.as_bytes(), b"\n", streams.as_bytes()].concat()
+}
+
+/// Returns both streams, each below its name; empty if the test printed nothing.
+pub fn streams(report: &TestReport, console: &Console) -> String {
+    let mut out = String::new();
+    let Some(output) = &report.output else {
+        return out;
+    };
+    for (name, captured) in [("stderr", &output.stderr), ("stdout", &output.stdout)] {
+        if captured.total > 0 {
+            let cut = if captured.cut() > 0 {
+                ", cut by --max-output"
+            } else {
+                ""
+            };
+            let text = shown_stream(captured, console.color());
+            out.push_str(&format!("--- {name}{cut} ---\n{text}\n"));
+        }
+    }
+    out
+}
+
+fn headed(head: &str, report: &TestReport, context: &Context, console: &Console) -> Vec<u8> {
+    match context.reported.add(report) {
+        Extent::Full => {}
+        Extent::FirstLeftOut => return format!("{LEFT_OUT}\n").into_bytes(),
+        Extent::Nothing => return Vec::new(),
+    }
+    let mut out = format!(
+        "{}\n{}\n",
+        console.styled(Style::Strong, head),
+        expectation(report)
+    )
+    .into_bytes();
+    if context.shows.failed {
+        out.extend(streams(report, console).bytes());
+    }
+    if let Some(stacks) = stacks(report, context) {
+        out.extend(format!("--- stacks ---\n{stacks}\n").into_bytes());
+    }
+    let mut line = |bytes: &[u8]| {
+        out.extend_from_slice(bytes);
+        out.push(b'\n');
+    };
+    if report.outcome == Outcome::Fail
+        && let Some(difference) = &report.difference
+    {
+        for text in difference_lines(difference, console).iter() {
+            line(text.as_bytes());
+        }
+    }
+    if let Some(case) = &report.case {
+        line(&[b"Command: ", &*context.failed_command(case)].concat());
+    }
+    if let Some(peer) = report.place.peer() {
+        line(format!("Ran on {peer}. {}", times(report)).as_bytes());
+        if let Some(error) = report.output.as_ref().and_then(denial) {
+            line(format!("It got {error}: {PEERS_CONFINE}. --no-network runs it here.").as_bytes());
+        }
+    }
+    if let Some(reason) = report.reason().filter(|reason| reason.place.is_some()) {
+        // Editors follow a place only at the start of a line.
+        line(reason.to_string().as_bytes());
+    }
+    line(console.styled(Style::Message, &closing(report)).as_bytes());
+    out
+}
+
+/// Returns the stacks of a crash or a hang. Without frames, it ends with the command that starts a debugger.
+pub fn stacks(report: &TestReport, context: &Context) -> Option<String> {
+    let stacks = report.output.as_ref()?.stacks()?;
+    if stacks.has_frames {
+        return Some(stacks.text.clone());
+    }
+    let options = [
+        "--debugger".into(),
+        "gdb --args".into(),
+        context.typed_name(&report.name).into(),
+    ];
+    let command = shell_words::call(context.system(), &[&context.again, &options[..]].concat());
+    let command = String::from_utf8_lossy(&command);
+    Some(format!("{}\nTo look yourself: {command}", stacks.text))
+}
+
+/// The line in place of the first failure that is left out.
+const LEFT_OUT: &str = "From here on, some failures are only counted at the end; --show-output=failed shows all in full.";
+
+/// Formats `Queued 0.10 s, ran 1.20 s, transfer 0.03 s; attempt 2.`
+fn times(report: &TestReport) -> String {
+    let attempt = if report.attempt > 1 {
+        format!("; attempt {}", report.attempt)
+    } else {
+        String::new()
+    };
+    format!(
+        "Queued {}, ran {}, transfer {}{attempt}.",
+        seconds(report.times.queued),
+        seconds(report.duration()),
+        seconds(report.times.transfer)
+    )
+}
+
+/// Maximum number of lines of a difference that are shown.
+const MAX_DIFFERENCE_LINES: usize = 40;
+
+/// Returns the lines of a difference to show, with colours if the console has them.
+fn difference_lines(difference: &str, console: &Console) -> Vec<String> {
+    // The first line is a title.
+    let all: Vec<&str> = difference.lines().skip(1).collect();
+    let (names, body) = all.split_at(all.len().min(2));
+    let colored = |line: &&str| match line.chars().next() {
+        Some('-') => console.styled(Style::Bad, line),
+        Some('+') => console.styled(Style::Good, line),
+        _ => (*line).to_owned(),
+    };
+    let mut lines = vec!["--- difference ---".to_owned()];
+    lines.extend(names.iter().map(|line| (*line).to_owned()));
+    lines.extend(body.iter().take(MAX_DIFFERENCE_LINES).map(colored));
+    if let more @ 1.. = body.len().saturating_sub(MAX_DIFFERENCE_LINES) {
+        lines.push(format!(
+            "[... {more} more lines: --json-report=FILE (error_details) and --junit=FILE have them]"
+        ));
+    }
+    lines
+}
+
+/// Formats `expected PASS, got FAIL: line 3 of the output is ...`.
+pub fn expectation(report: &TestReport) -> String {
+    let expected = match &report.case {
+        Some(case) => names(&case.expectation.outcomes),
+        None => "PASS".into(),
+    };
+    // A test that cannot be judged counts against the run even if it is expected to fail.
+    let is_other_failure = report.outcome == Outcome::Fail
+        && !report.as_expected
+        && (report.case.as_ref()).is_some_and(|case| case.expectation.allows(Outcome::Fail));
+    let other = if is_other_failure {
+        " for another reason"
+    } else {
+        ""
+    };
+    let compared = clause(" (", report.comparison(), ")");
+    let why = clause(": ", report.why.as_ref(), "");
+    let rule = report
+        .case
+        .as_ref()
+        .and_then(|case| case.expectation.reason.as_ref());
+    let reason = clause("\n", rule, "");
+    let doubt = clause("\nDoubtful: ", report.doubt(), "");
+    let changed = clause("\nIt ", report.changed.note(), ".");
+    format!(
+        "expected {expected}, got {}{other}{compared}{why}{reason}{doubt}{changed}",
+        report.outcome
+    )
+}
+
+/// Returns the lines about the subtests that the reason of a failure only counts, if there are any.
+pub fn further_subtests(report: &TestReport) -> Option<String> {
+    let lines = flotilla_judge::further_surprises(report.subtests()?);
+    (report.outcome == Outcome::Fail && !lines.is_empty()).then(|| lines.join("\n"))
+}
+
+/// Formats a failure for a line: `FAIL: ended with exit code 1`, or what was expected if that was no plain pass.
+pub fn summary(report: &TestReport) -> String {
+    let text = expectation(report);
+    let line = text.lines().next().unwrap_or_default();
+    line.strip_prefix("expected PASS, got ")
+        .unwrap_or(line)
+        .to_owned()
+}
+
+/// Returns what failures of one group have in common: the outcome, and the [cause](flotilla_messages::Reason::cause).
+pub fn cause(report: &TestReport) -> String {
+    let compared = clause(" (", report.comparison(), ")");
+    let cause = report.reason().map(|reason| reason.cause());
+    let cause = clause(": ", cause.as_deref().map(without_uncaught), "");
+    format!("{}{compared}{cause}", report.verdict())
+}
+
+/// Returns an error without the words by which the judge or the harness of test262 says that it has ended the test.
+pub fn without_uncaught(message: &str) -> &str {
+    // The harness puts this type before an error that has no name, such as a Test262Error.
+    let twice = message.strip_prefix("Test262:AsyncTestFailure:Test262Error: ");
+    twice
+        .filter(|rest| rest.starts_with("Test262Error: "))
+        .or_else(|| message.strip_prefix("Test262:AsyncTestFailure:"))
+        .or_else(|| message.strip_prefix("uncaught "))
+        .unwrap_or(message)
+}
+
+/// Returns the option that gives a command the seed of a failed test, unless it has one. Otherwise it would draw another
+/// seed, with which the test may pass.
+pub fn seed_option(command: &str, seed: Option<i64>) -> Option<String> {
+    const OPTION: &str = "--random-seed";
+    if command.contains(OPTION) {
+        return None;
+    }
+    seed.map(|seed| format!("{OPTION}={seed}"))
+}
+
+/// Returns the outcomes as status files name them, joined by "or".
+pub fn names(outcomes: &[Outcome]) -> String {
+    outcomes
+        .iter()
+        .map(|outcome| outcome.as_str())
+        .collect::<Vec<_>>()
+        .join(" or ")
+}
+
+/// Returns the last line of a failure, as in V8.
+fn closing(report: &TestReport) -> String {
+    match report.outcome {
+        Outcome::Crash => match report.output.as_ref().map(|output| output.exit) {
+            Some(Exit::Signal(signal)) => format!("--- CRASHED (signal {signal}) ---"),
+            _ => "--- CRASHED ---".into(),
+        },
+        Outcome::Timeout => match &report.case {
+            Some(case) => format!("--- TIMEOUT after {} s ---", case.timeout.as_secs_f64()),
+            None => "--- TIMEOUT ---".into(),
+        },
+        Outcome::Pass => "--- UNEXPECTED PASS ---".into(),
+        Outcome::Fail => "--- FAILED ---".into(),
+        Outcome::Skip => "--- SKIPPED ---".into(),
+    }
+}
+
+/// Number of lines shown at each end of a long stream.
+const LINES: usize = 100;
+/// Number of bytes shown at each end of a long line.
+const LINE_BYTES: usize = 1000;
+
+/// Returns the text of a stream, with colours if `color` is true. In the middle of a long one, lines are left out.
+pub fn shown_stream(captured: &Captured, color: bool) -> String {
+    let (head, tail) = captured.parts();
+    let (mut first, mut last) = match captured.cut() {
+        0 => {
+            let mut all = split_lines(head.trim_ascii_end());
+            if all.len() <= 2 * LINES {
+                return printable_lines(&all, color);
+            }
+            let last = all.split_off(LINES);
+            (all, last)
+        }
+        _ => (
+            split_lines(head.strip_suffix(b"\n").unwrap_or(head)),
+            split_lines(tail.trim_ascii_end()),
+        ),
+    };
+    let all = first.len() + last.len();
+    first.truncate(LINES);
+    last.drain(..last.len().saturating_sub(LINES));
+    let mut parts = vec![printable_lines(&first, color)];
+    if let more @ 1.. = all - first.len() - last.len() {
+        parts.push(format!(
+            "... {more} lines omitted: --junit=FILE has them ..."
+        ));
+    }
+    if let cut @ 1.. = captured.cut() {
+        parts.push(cut_note(cut));
+    }
+    parts.push(printable_lines(&last, color));
+    parts.join("\n").trim_end().to_owned()
+}
+
+fn split_lines(text: &[u8]) -> Vec<&[u8]> {
+    text.split(|byte| *byte == b'\n').collect()
+}
+
+fn printable_lines(lines: &[&[u8]], color: bool) -> String {
+    let lines: Vec<_> = lines.iter().map(|line| shortened_line(line)).collect();
+    printable(&lines.join(&b'\n'), color).into_owned()
+}
+
+fn shortened_line(line: &[u8]) -> Cow<'_, [u8]> {
+    if line.len() <= 3 * LINE_BYTES {
+        return Cow::Borrowed(line);
+    }
+    // Not within a character of UTF-8.
+    let boundary = |from: usize| {
+        (from..line.len())
+            .find(|at| line[*at] & 0xc0 != 0x80)
+            .unwrap_or(from)
+    };
+    let (first, rest) = line.split_at(boundary(LINE_BYTES));
+    let last = &line[boundary(line.len() - LINE_BYTES)..];
+    let note = format!(" ... {} bytes omitted ... ", rest.len() - last.len());
+    Cow::Owned([first, note.as_bytes(), last].concat())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn text(captured: &Captured) -> String {
+        shown_stream(captured, false)
+    }
+
+    fn numbered(range: std::ops::Range<u32>) -> String {
+        range.map(|n| format!("{n}\n")).collect()
+    }
+
+    #[test]
+    fn a_short_stream_is_shown_whole() {
+        assert_eq!(text(&Captured::whole("a\n\nb\n\n")), "a\n\nb");
+        assert_eq!(
+            text(&Captured::whole(numbered(0..200))),
+            numbered(0..200).trim_end()
+        );
+    }
+
+    #[test]
+    fn both_ends_of_a_long_stream_are_shown() {
+        let note = "... 800 lines omitted: --junit=FILE has them ...\n";
+        let shown = text(&Captured::whole(numbered(0..1000)));
+        assert_eq!(
+            shown,
+            format!(
+                "{}{note}{}",
+                numbered(0..100),
+                numbered(900..1000).trim_end()
+            )
+        );
+    }
+
+    #[test]
+    fn the_place_of_a_cut_is_named() {
+        let kept = |head: &str, tail: &str| Captured {
+            bytes: [head, tail].concat().into_bytes(),
+            total: 5000,
+            tail: tail.len(),
+        };
+        assert_eq!(
+            text(&kept("a\nb", "c\nd\n")),
+            "a\nb\n... 4993 bytes cut ...\nc\nd"
+        );
+        let shown = text(&kept(&numbered(0..102), &numbered(200..301)));
+        assert!(shown.contains("\n99\n... 3 lines omitted"), "{shown}");
+        assert!(shown.contains(" bytes cut ...\n201\n"), "{shown}");
+        assert_eq!(
+            text(&Captured {
+                bytes: Vec::new(),
+                total: 7,
+                tail: 0
+            }),
+            "\n... 7 bytes cut ..."
+        );
+    }
+
+    #[test]
+    fn both_ends_of_a_long_line_are_shown() {
+        let shown = text(&Captured::whole("é".repeat(10_000)));
+        let end = "é".repeat(500);
+        assert_eq!(shown, format!("{end} ... 18000 bytes omitted ... {end}"));
+    }
+}

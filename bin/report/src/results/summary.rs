@@ -1,0 +1,123 @@
+//! The counts of a run and the reason for its end, in the words that the console and the reports share.
+
+use flotilla_messages::{StopReason, SubtestStatus, Subtests, Summary, TestReport};
+
+use crate::text::format::{counted, seconds};
+
+/// Formats `172 tests: 160 passed (40 cached), 3 known failures, 9 skipped (0.47 s)`. The numbers outside brackets add up
+/// to the first one.
+pub fn summary_line(summary: &Summary) -> String {
+    let counts = &summary.counts;
+    let of_these = |kinds: &[(u64, &str)]| match nonzero(kinds).join(", ") {
+        text if text.is_empty() => text,
+        text => format!(" ({text})"),
+    };
+    let passed = of_these(&[(counts.cached, "cached")]);
+    let failed = of_these(&[(counts.crashed, "crashed"), (counts.timed_out, "timed out")]);
+    let known = counts.failed_as_expected;
+    let mut parts = nonzero(&[
+        (counts.passed(), &format!("passed{passed}")),
+        (counts.failed(), &format!("failed{failed}")),
+        (counts.passed_unexpectedly, "passed unexpectedly"),
+        (counts.flaky, "flaky"),
+        (known, known_failures(known)),
+        (summary.skipped, "skipped"),
+    ]);
+    parts.extend(summary.not_run_text());
+
+    // The tests that skipped themselves are among the finished ones and among the skipped ones.
+    let all = counts.finished().saturating_sub(counts.skipped) + summary.skipped + summary.not_run;
+    let mut line = match counts.finished() {
+        0 if summary.is_partial() => "No test finished".to_owned(),
+        0 => "No tests ran".to_owned(),
+        _ => counted(all, "test"),
+    };
+    if !parts.is_empty() {
+        line.push_str(&format!(": {}", parts.join(", ")));
+    }
+    if counts.warm > 0 {
+        line.push_str(&format!("; {}", nonzero(&[(counts.warm, "warm")]).concat()));
+    }
+    if counts.leaked > 0 {
+        line.push_str(&format!("; {} leaked", counts.leaked));
+    }
+    format!("{line} ({})", seconds(summary.elapsed))
+}
+
+/// Formats each count that is not zero, with its words.
+fn nonzero(counts: &[(u64, &str)]) -> Vec<String> {
+    let some = counts.iter().filter(|(count, _)| *count > 0);
+    some.map(|(count, what)| format!("{count} {what}"))
+        .collect()
+}
+
+/// The numbers of a run's subtests. A file passes if its subtests are as expected, so only these show known failures.
+#[derive(Default)]
+pub(crate) struct SubtestCounts {
+    passed: u64,
+    failed: u64,
+    passed_unexpectedly: u64,
+    known_failures: u64,
+}
+
+impl SubtestCounts {
+    /// Counts the subtests of a test.
+    pub(crate) fn note(&mut self, report: &TestReport) {
+        for result in report.subtests().into_iter().flat_map(Subtests::named) {
+            let count = match (result.status == SubtestStatus::Pass, result.as_expected) {
+                (true, true) => &mut self.passed,
+                (false, false) => &mut self.failed,
+                (true, false) => &mut self.passed_unexpectedly,
+                (false, true) => &mut self.known_failures,
+            };
+            *count += 1;
+        }
+    }
+
+    /// Formats `879 subtests: 819 passed, 60 known failures`; `None` if there are none.
+    pub(crate) fn line(&self) -> Option<String> {
+        let counts = [
+            (self.passed, "passed"),
+            (self.failed, "failed"),
+            (self.passed_unexpectedly, "passed unexpectedly"),
+            (self.known_failures, known_failures(self.known_failures)),
+        ];
+        let all: u64 = counts.iter().map(|(count, _)| count).sum();
+        (all > 0).then(|| {
+            format!(
+                "{}: {}",
+                counted(all, "subtest"),
+                nonzero(&counts).join(", ")
+            )
+        })
+    }
+}
+
+fn known_failures(count: u64) -> &'static str {
+    if count == 1 {
+        "known failure"
+    } else {
+        "known failures"
+    }
+}
+
+/// Returns a sentence for the moment at which the run begins to end.
+pub fn stop_announcement(reason: StopReason) -> &'static str {
+    match reason {
+        StopReason::Interrupted => "Interrupted: stopping tests (press again to kill them).",
+        StopReason::Terminated => "Terminated: stopping tests.",
+        StopReason::TotalTimeout | StopReason::NoTimeLeft => {
+            "Total timeout reached (--total-timeout-sec): stopping tests."
+        }
+        // The option is not named: --until-fail stops there as well.
+        StopReason::TooManyFailures(1) => "Stopping after the first failure.",
+        StopReason::TooManyFailures(_) => "Too many failures, exiting (--max-fail).",
+        StopReason::EngineChanged => {
+            "The engine has changed: stopping tests (changing-inputs = \"allow\" in runner.toml goes on)."
+        }
+        StopReason::NothingToRerun => "No tests to rerun.",
+        StopReason::Broken | StopReason::Infrastructure | StopReason::CouldNotStart { .. } => {
+            "The run cannot continue: stopping tests."
+        }
+    }
+}

@@ -1,0 +1,219 @@
+//! Standard output, which may be a terminal, a file on a full disk or a pipe whose reader has gone.
+
+use std::io::{self, Write};
+
+use crate::text::printable::{is_in_github_actions, printable, without_commands};
+use crate::text::terminal::{self, Color};
+
+/// The meaning of a piece of text, which colours underline. The words must say it too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Style {
+    /// No colour.
+    Plain,
+    /// The name of a test, or a heading.
+    Strong,
+    /// A label or a remark.
+    Faint,
+    /// What is as it should be.
+    Good,
+    /// What is not.
+    Bad,
+    /// The message of a failure, or the end of a run that has failed.
+    Message,
+    /// The verdict that heads a failure.
+    Verdict,
+    /// A place in a file, or the progress of a run.
+    Place,
+    /// The percentage in V8's status line.
+    Percent,
+}
+
+impl Style {
+    /// Returns the parameters of the control sequence (SGR).
+    fn code(self) -> Option<&'static str> {
+        Some(match self {
+            Self::Plain => return None,
+            Self::Strong => "1",
+            Self::Faint => "2",
+            Self::Good => "32",
+            Self::Bad => "31",
+            Self::Message => "1;31",
+            Self::Verdict => "1;7;31",
+            Self::Place => "36",
+            Self::Percent => "34",
+        })
+    }
+}
+
+/// A writer of whole pieces of text to standard output or another writer. After the first error it writes nothing more:
+/// a reporter never fails a run. Such an error is reported once on standard error, except a broken pipe.
+pub struct Console {
+    out: Box<dyn Write + Send>,
+    color: bool,
+    /// Returns the width of the terminal, which may change at any time; `None` for a pipe or a file.
+    columns: fn() -> Option<usize>,
+    /// Whether GitHub Actions reads the text.
+    github: bool,
+    broken: bool,
+}
+
+impl Console {
+    /// Creates a console on standard output.
+    pub fn new(color: Color) -> Self {
+        Self::on_stdout(color.is_on())
+    }
+
+    /// Creates a console on standard output, with colours also if it is no terminal (`-p color`).
+    pub fn colored(color: Color) -> Self {
+        Self::on_stdout(color.is_on_anywhere())
+    }
+
+    /// Creates a console on standard output, always without colours.
+    pub fn monochrome() -> Self {
+        Self::on_stdout(false)
+    }
+
+    fn on_stdout(color: bool) -> Self {
+        Self::over(io::stdout(), color).with_columns(terminal::columns)
+    }
+
+    /// Returns the same console as a terminal whose width a function knows.
+    #[must_use]
+    pub fn with_columns(self, columns: fn() -> Option<usize>) -> Self {
+        Self { columns, ..self }
+    }
+
+    /// Creates a console over this writer, with or without colours.
+    pub fn over(out: impl Write + Send + 'static, color: bool) -> Self {
+        Self {
+            out: Box::new(out),
+            color,
+            columns: || None,
+            github: is_in_github_actions(),
+            broken: false,
+        }
+    }
+
+    /// Returns true if text may be coloured.
+    pub fn color(&self) -> bool {
+        self.color
+    }
+
+    /// Returns the width of the terminal; `None` for a pipe or a file.
+    pub fn columns(&self) -> Option<usize> {
+        (self.columns)()
+    }
+
+    /// Returns `text` in this style if colours are on, and otherwise unchanged.
+    pub fn styled(&self, style: Style, text: &str) -> String {
+        match style.code() {
+            Some(code) if self.color => format!("\x1b[{code}m{text}\x1b[0m"),
+            _ => text.to_owned(),
+        }
+    }
+
+    /// Returns a line behind `indent`, broken between words where the terminal ends. No word is broken, so that names can
+    /// be copied. In a pipe, the line stays whole for those who search it.
+    pub fn wrapped(&self, indent: &str, line: &str) -> String {
+        if line.is_empty() {
+            return String::new();
+        }
+        textwrap::fill(line, self.wrapping(indent).initial_indent(indent))
+    }
+
+    /// Returns a text whose lines are broken in the same way. The further rows of each begin after `hanging` columns.
+    pub fn fitted(&self, hanging: usize, text: &str) -> String {
+        if self.columns().is_none() {
+            return text.to_owned();
+        }
+        textwrap::fill(text, self.wrapping(&" ".repeat(hanging)))
+    }
+
+    fn wrapping<'a>(&self, indent: &'a str) -> textwrap::Options<'a> {
+        textwrap::Options::new(self.columns().unwrap_or(usize::MAX))
+            .subsequent_indent(indent)
+            .break_words(false)
+            .word_splitter(textwrap::WordSplitter::NoHyphenation)
+    }
+
+    /// Writes `text` and a newline.
+    pub fn line(&mut self, text: &str) {
+        let mut bytes = Vec::with_capacity(text.len() + 1);
+        bytes.extend_from_slice(text.as_bytes());
+        bytes.push(b'\n');
+        self.write(&bytes);
+    }
+
+    /// Writes a command for GitHub Actions, such as `::error::text`. All other text is written so that it contains none.
+    pub fn command(&mut self, command: &str) {
+        self.send(&format!("{}\n", printable(command.as_bytes(), false)));
+    }
+
+    /// Writes text and flushes. Of control sequences in it, only colours take effect.
+    pub fn write(&mut self, text: &[u8]) {
+        self.write_after("", text);
+    }
+
+    /// Writes text after a control sequence of the reporter's own.
+    pub fn write_after(&mut self, control: &str, text: &[u8]) {
+        if control.is_empty() && text.is_empty() {
+            return;
+        }
+        let text = printable(text, self.color);
+        if self.github {
+            self.send(&[control, &without_commands(&text)].concat());
+        } else {
+            self.send(&[control, &text].concat());
+        }
+    }
+
+    fn send(&mut self, text: &str) {
+        if self.broken {
+            return;
+        }
+        if let Err(error) = self
+            .out
+            .write_all(text.as_bytes())
+            .and_then(|()| self.out.flush())
+        {
+            self.broken = true;
+            if error.kind() != io::ErrorKind::BrokenPipe {
+                notice!("runner: cannot write to standard output: {error}; the run continues");
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicU32, Ordering};
+
+    use super::*;
+
+    /// A writer that accepts one piece, and then fails.
+    struct Full(Arc<AtomicU32>);
+
+    impl Write for Full {
+        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+            match self.0.fetch_add(1, Ordering::Relaxed) {
+                0 => Ok(bytes.len()),
+                _ => Err(io::Error::from(io::ErrorKind::BrokenPipe)),
+            }
+        }
+
+        fn flush(&mut self) -> io::Result<()> {
+            Ok(())
+        }
+    }
+
+    #[test]
+    fn after_the_first_error_nothing_more_is_written() {
+        let writes = Arc::default();
+        let mut console = Console::over(Full(Arc::clone(&writes)), false);
+        for _ in 0..5 {
+            console.line("text");
+        }
+        assert_eq!(writes.load(Ordering::Relaxed), 2);
+    }
+}
