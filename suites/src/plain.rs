@@ -19,7 +19,7 @@ const TIMEOUT: f64 = 60.0;
 /// The factor for the time limits of `--mode=debug`.
 const DEBUG_FACTOR: f64 = 4.0;
 
-/// The names that stand for themselves in conditions, as in `arch == x64`. docs/reference/status-files.md lists them.
+/// The names that stand for themselves in conditions, as in `arch == x64`. docs/reference/layouts.md lists them.
 const CONSTANTS: [&str; 18] = [
     "arm", "arm64", "ia32", "loong64", "ppc64", "riscv32", "riscv64", "s390x", "x64", "android",
     "linux", "macos", "windows", "big", "little", "debug", "release", DEFAULT,

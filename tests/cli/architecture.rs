@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use self::imports::import_cycles;
+use self::imports::{import_cycles, imports_of};
 
 mod imports;
 
@@ -197,8 +197,39 @@ fn the_modules_between_the_command_line_and_a_run_import_each_other_in_one_direc
 }
 
 #[test]
-fn events_and_the_results_of_runs_do_not_import_each_other() {
-    let mut cycles = import_cycles(&root().join("messages/src"), "crate::");
-    cycles.retain(|cycle| cycle.contains("event") && cycle.contains("run"));
-    assert_eq!(cycles, [""; 0]);
+fn the_modules_of_the_reports_the_pool_and_the_messages_import_each_other_in_one_direction() {
+    for (folder, prefix) in [
+        ("actors/execution/src", "crate::"),
+        ("actors/execution/src/pool", "crate::pool::"),
+        ("bin/report/src", "crate::"),
+        ("bin/report/src/console", "crate::console::"),
+        ("bin/report/src/results", "crate::results::"),
+        ("bin/report/src/text", "crate::text::"),
+        ("messages/src", "crate::"),
+    ] {
+        let cycles = import_cycles(&root().join(folder), prefix);
+        assert_eq!(cycles, [""; 0], "{folder}");
+    }
+}
+
+#[test]
+fn the_console_the_report_files_and_the_record_are_separate() {
+    let imports = |module| imports_of(module, &root().join("bin/report/src"), "crate::");
+    assert_eq!(imports("record"), ["text"]);
+    assert_eq!(imports("console"), ["record", "results", "text"]);
+    assert_eq!(imports("files"), ["record", "results", "text"]);
+}
+
+#[test]
+fn only_the_launch_of_a_test_prepares_its_process() {
+    let words = ["fresh_dir", "preparation::command", "Wiring::"];
+    let allowed = ["actors/execution/src/pool/launch.rs"];
+    assert_eq!(
+        uses(
+            &["actors/execution", "actors/remote", "bin"],
+            &words,
+            &allowed
+        ),
+        [""; 0]
+    );
 }

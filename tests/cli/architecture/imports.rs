@@ -41,6 +41,12 @@ pub fn import_cycles(directory: &Path, prefix: &str) -> Vec<String> {
     cycles.into_iter().collect()
 }
 
+/// Returns the other modules that one of those in `directory` imports. `prefix` is as for [`import_cycles`].
+pub fn imports_of(module: &str, directory: &Path, prefix: &str) -> Vec<String> {
+    let mut graph = Sources::read(directory).graph(prefix);
+    Vec::from_iter(graph.remove(module).unwrap_or_default())
+}
+
 /// Returns the modules on a shortest chain of imports, including both ends.
 fn shortest_way<'a>(graph: &'a Graph, from: &'a str, to: &str) -> Option<Vec<&'a str>> {
     let mut seen = BTreeSet::from([from]);
