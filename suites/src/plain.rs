@@ -3,6 +3,7 @@
 //! It has one variant, no groups and no flags of its own. Its build is only what `--arch` and `--mode` say about it.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use flotilla_messages::System;
 
@@ -19,23 +20,34 @@ const TIMEOUT: f64 = 60.0;
 /// The factor for the time limits of `--mode=debug`.
 const DEBUG_FACTOR: f64 = 4.0;
 
-/// The names that stand for themselves in conditions, as in `arch == x64`. docs/reference/layouts.md lists them.
-const CONSTANTS: [&str; 18] = [
-    "arm", "arm64", "ia32", "loong64", "ppc64", "riscv32", "riscv64", "s390x", "x64", "android",
-    "linux", "macos", "windows", "big", "little", "debug", "release", DEFAULT,
+/// The values of `--arch`, by V8's names.
+const ARCHS: [&str; 9] = [
+    "arm", "arm64", "ia32", "loong64", "ppc64", "riscv32", "riscv64", "s390x", "x64",
+];
+/// The further names that stand for themselves in conditions, as in `mode == debug`. docs/reference/layouts.md lists them.
+const CONSTANTS: [&str; 9] = [
+    "android", "linux", "macos", "windows", "big", "little", "debug", "release", DEFAULT,
 ];
 
-/// Returns the facts of a run in a plain project.
+/// Returns the facts of a run in a plain project. `dir` has the programs of its build, if it has one.
 ///
 /// # Errors
 /// An option is invalid.
-pub fn facts(options: Options) -> Result<RunFacts, OpenError> {
+pub fn facts(options: Options, dir: Option<PathBuf>) -> Result<RunFacts, OpenError> {
+    // Under another name, such as x86_64, an architecture would silently turn its conditions off.
+    if let Some(arch) = options.arch.as_deref()
+        && !ARCHS.contains(&arch)
+        && arch != host_arch()
+    {
+        return Err(OpenError::Option {
+            option: "--arch",
+            value: arch.into(),
+            reason: format!("expected one of {}", ARCHS.join(", ")),
+        });
+    }
     let build = build(&options, options.arch.as_deref(), options.mode.as_deref())?;
-    RunFacts::new(
-        options,
-        TreeRules::new(Layout::Plain, SHELL, TIMEOUT),
-        build,
-    )
+    let rules = TreeRules::new(Layout::Plain, SHELL, TIMEOUT);
+    RunFacts::new(options, rules, Build { dir, ..build })
 }
 
 /// Returns a build of which only the architecture and the mode are known. By default, it is a release for this machine.
@@ -54,6 +66,7 @@ pub fn build(
         Some(other) => return Err(Mode::unknown(other)),
     };
     let mut variables = Variables::default();
+    variables.constants(ARCHS);
     variables.constants(CONSTANTS);
     variables.set("ALWAYS", true);
     variables.set("arch", arch);
@@ -62,7 +75,7 @@ pub fn build(
     let is_big_endian = cfg!(target_endian = "big");
     variables.set("byteorder", if is_big_endian { "big" } else { "little" });
     variables.explain_unknown(
-        "outside a checkout of V8, conditions can use only arch, byteorder, mode, system and variant",
+        "outside a checkout of V8, conditions can use only arch, byteorder, mode, system and variant, with values such as x64, debug or linux; write other values in quotes",
     );
     let mut extra_flags = Vec::new();
     for value in &options.extra_flags {

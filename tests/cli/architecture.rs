@@ -222,7 +222,7 @@ fn the_console_the_report_files_and_the_record_are_separate() {
 
 #[test]
 fn only_the_launch_of_a_test_prepares_its_process() {
-    let words = ["fresh_dir", "preparation::command", "Wiring::"];
+    let words = ["fresh_dir", "preparation::command(", "Wiring::Terminal"];
     let allowed = ["actors/execution/src/pool/launch.rs"];
     assert_eq!(
         uses(

@@ -253,3 +253,62 @@ fn an_option_of_v8_is_suggested_only_in_its_checkouts() {
     assert!(suggests(&Fixture::new()));
     assert!(!suggests(&Fixture::empty()));
 }
+
+/// Regression: with the root as the directory of suites, those in V8's format were left out without a word.
+#[test]
+fn suites_in_the_format_of_v8_are_found_in_any_test_root() {
+    let tree = Fixture::empty();
+    add_suites(&tree);
+    tree.file("mjsunit/mjsunit.status", "[]");
+    tree.file("mjsunit/a.js", "");
+    tree.file("runner.toml", "test-root = '.'");
+    says(&tree.subcommand(&["list"]), 0, &["mjsunit/a", "own/plain"]);
+}
+
+/// Regression: the built-in shell was tested in its place.
+#[test]
+fn a_plain_project_runs_the_engine_of_a_build_of_v8() {
+    let tree = Fixture::empty();
+    add_suites(&tree);
+    support::copy(&tree.path("own"), &tree.path("test/own"));
+    tree.file("built/v8_build_config.json", "{}");
+    tree.program("built/d8", "#!/bin/sh\nexit 1");
+    says(&tree.run(&["own/plain"]), 0, &["1 passed"]);
+    says(
+        &tree.run(&["own/plain", "--outdir=built"]),
+        1,
+        &["1 failed"],
+    );
+}
+
+#[test]
+fn a_plain_project_names_what_it_passes_over_and_rejects_what_it_would_misread() {
+    let tree = Fixture::empty();
+    add_suites(&tree);
+    support::copy(&tree.path("own"), &tree.path("test/own"));
+    support::copy(&tree.path("262"), &tree.path("test/test262"));
+    let list = |option| tree.subcommand(&["list", option]);
+    says(
+        &list("--quickcheck"),
+        0,
+        &["own/plain", "run only with --test262 test/test262"],
+    );
+    says(&list("--host=d8"), 0, &["--host has no effect"]);
+    says(&list("--arch=x86_64"), 2, &["expected one of", "x64"]);
+    tree.file("runner.toml", "jobs = 1\nasan = true");
+    says(
+        &list("-v"),
+        2,
+        &["line 2", "pass --asan on the command line"],
+    );
+}
+
+#[test]
+fn a_bare_test262_leaves_out_files_by_a_pattern() {
+    let tree = Fixture::empty();
+    add_suites(&tree);
+    support::copy(&tree.path("262"), &tree.path(""));
+    let ran = tree.subcommand(&["list", "--exclude=*/b.js"]);
+    says(&ran, 0, &["language/a"]);
+    assert!(!ran.stdout().contains("local/b"), "{}", ran.all());
+}

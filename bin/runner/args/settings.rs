@@ -8,7 +8,8 @@ use clap::{Args, ValueEnum};
 use flotilla_options::paths::AsText;
 use flotilla_options::{heading, options};
 use flotilla_run::request::{
-    Builds, ConsoleOutput, Invocation, LaunchTable, Machines, RemoteTable, ReportOptions,
+    Builds, ConsoleOutput, Invocation, LaunchTable, LiveOptions, Machines, RemoteTable,
+    ReportOptions,
 };
 use flotilla_suites::{SelectOptions, SuiteOptions};
 use serde::{Deserialize, Serialize};
@@ -35,6 +36,10 @@ options! {
         /// The reports.
         #[command(flatten)] #[serde(flatten)]
         pub reports: ReportOptions [group],
+
+        /// The further outputs.
+        #[command(flatten)] #[serde(flatten)]
+        pub live: LiveOptions [group],
 
         /// Where tests run.
         #[command(flatten)] #[serde(flatten)]

@@ -199,7 +199,7 @@ pub struct RefusedSetting {
     key: String,
     /// The option for the key in parentheses, if there is one.
     option: String,
-    source: Refusal,
+    source: Box<Refusal>,
 }
 
 /// Why a setting is refused; reads well after its key.
@@ -256,7 +256,7 @@ impl TreeRights<'_> {
                 return Err(RefusedSetting {
                     key,
                     option,
-                    source,
+                    source: Box::new(source),
                 });
             }
         }

@@ -6,12 +6,13 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use flotilla_options::{Declared, Declares, in_files};
+use flotilla_options::{Declared, Declares, in_files, keys};
 use serde::de::{DeserializeSeed, Error, IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use toml::{Table, Value};
 
 use crate::options::hint_for;
+use crate::runner::args::Args;
 use crate::runner::args::settings::{ALIASES, Settings};
 
 /// A file or a profile, each of whose keys is known and has a valid value.
@@ -57,6 +58,11 @@ impl TryFrom<String> for Key {
         known.push("profile".into());
         if known.contains(&key) {
             return Ok(Self(key));
+        }
+        if keys::<Args>().contains(&key) {
+            return Err(format!(
+                "`{key}` cannot be set in a file; pass --{key} on the command line"
+            ));
         }
         Err(format!("unknown field `{key}`{}", hint_for(&key, &known)))
     }

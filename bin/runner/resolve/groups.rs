@@ -9,8 +9,8 @@ use flotilla_messages::System;
 use flotilla_options::Values;
 use flotilla_report::{GithubStep, ProgressStyle};
 use flotilla_run::request::{
-    BUILTIN, BaselinePolicy, CacheMode, CutOff, Environment, Invocation, LaunchTable, Machines,
-    Order, Outputs, Policy, RemoteTable, ReportOptions, Request, Selection, Subject,
+    BUILTIN, BaselinePolicy, CacheMode, CutOff, Environment, Invocation, LaunchTable, LiveOptions,
+    Machines, Order, Outputs, Policy, RemoteTable, ReportOptions, Request, Selection, Subject,
 };
 use flotilla_scheduler::ConfirmFailures;
 use flotilla_suites::expectations::{KNOWN_FAILURES, QUICKJS_ERRORS, may_be_plain_list};
@@ -134,7 +134,7 @@ impl Given<'_> {
             Some("stress".into())
         } else if args.no_stress {
             Some("default,nocrankshaft".into())
-        } else if args.quickcheck {
+        } else if args.quickcheck && self.layout() == Layout::V8 {
             Some("stress,default".into())
         } else {
             self.settings.chosen_variants()
@@ -428,10 +428,13 @@ impl Given<'_> {
         Outputs {
             console: Some(settings.console.clone()),
             reports: ReportOptions {
-                html: self.page(),
                 write_expectations: self.list_to_write(),
                 is_projects_list: self.writes_projects_list(),
                 ..settings.reports.clone()
+            },
+            live: LiveOptions {
+                html: self.page(),
+                ..settings.live.clone()
             },
             opens_html: control.open,
             updates_expected: args.special.update,
@@ -470,7 +473,7 @@ impl Given<'_> {
 
     /// Returns the file of the HTML report. `--open` alone has one in the user's cache.
     fn page(&self) -> Option<PathBuf> {
-        let named = &self.settings.reports.html;
+        let named = &self.settings.live.html;
         if named.is_some() || !self.args.control.open {
             return named.clone();
         }

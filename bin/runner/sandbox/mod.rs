@@ -28,22 +28,18 @@ const REJECTED_SUBCOMMANDS: [(&str, &str); 2] = [
     ("peers", ONLY_LOCAL),
 ];
 
-/// The options that cannot work inside: the key, the spelling and the reason.
-const REJECTED_OPTIONS: [(&str, &str, &str); 10] = [
-    ("network", "--network", ONLY_LOCAL),
-    ("peer", "--peer", ONLY_LOCAL),
-    ("ssh", "--ssh", ONLY_LOCAL),
-    ("launch-commands", "--launch", ONLY_LOCAL),
-    ("listen", "--listen", ONLY_LOCAL),
-    ("slurm", "--slurm", ONLY_LOCAL),
-    ("remote-url", "--remote", ONLY_LOCAL),
-    ("baseline", "--baseline", "the sandbox runs only one build"),
-    (
-        "debugger",
-        "--debugger",
-        "tests in the sandbox have no terminal",
-    ),
-    ("open", "--open", "the sandbox has no browser"),
+/// The options that cannot work inside, each with the reason.
+const REJECTED_OPTIONS: [(&str, &str); 10] = [
+    ("network", ONLY_LOCAL),
+    ("peer", ONLY_LOCAL),
+    ("ssh", ONLY_LOCAL),
+    ("launch", ONLY_LOCAL),
+    ("listen", ONLY_LOCAL),
+    ("slurm", ONLY_LOCAL),
+    ("remote", ONLY_LOCAL),
+    ("baseline", "the sandbox runs only one build"),
+    ("debugger", "tests in the sandbox have no terminal"),
+    ("open", "the sandbox has no browser"),
 ];
 
 const ONLY_LOCAL: &str = "the sandbox has no network, and runs all tests on this machine";
@@ -91,9 +87,9 @@ fn check_supported(name: &str, options: &UserOptions) -> Result<(), SandboxError
             return Err(SandboxError::Unsupported { what, reason });
         }
     }
-    for (key, option, reason) in REJECTED_OPTIONS {
+    for (key, reason) in REJECTED_OPTIONS {
         if options.value(key).is_some() {
-            let what = option.to_owned();
+            let what = format!("--{key}");
             return Err(SandboxError::Unsupported { what, reason });
         }
     }

@@ -87,6 +87,18 @@ option_group! {
     }
 }
 
+impl SelectOptions {
+    /// Returns what happens with tests marked SLOW.
+    pub(crate) fn slow(&self) -> Filter {
+        self.slow_tests.unwrap_or_default()
+    }
+
+    /// Returns what happens with tests that may pass or fail.
+    pub(crate) fn pass_fail(&self) -> Filter {
+        self.pass_fail_tests.unwrap_or_default()
+    }
+}
+
 option_group! {
     /// The options of a checkout of V8.
     #[command(next_help_heading = heading::V8)]

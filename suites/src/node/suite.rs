@@ -148,7 +148,7 @@ impl SuiteKind for Arc<NodeSuite> {
         SuiteInfo {
             programs: vec![self.checkout.program.clone()],
             directories: vec![self.dir.path().to_owned()],
-            options: keys::<NodeOptions>(),
+            options: [keys::<NodeOptions>(), vec!["host".into()]].concat(),
             is_serial: self.serial,
             keeps_lang: true,
             skipped: lacks_terminal.then_some("Windows has no pseudo-terminals for tests"),

@@ -285,14 +285,8 @@ impl<'a> Instance<'a> {
         let possible = self.outcomes | suite.status.own().may(name, self.key.variant);
         let options = &tree.run.options;
         let may_be_selected = match reason {
-            SkipReason::Slow => {
-                options.select.slow_tests.unwrap_or_default() == Filter::Run
-                    && tree.is_slow(possible)
-            }
-            _ => {
-                options.select.pass_fail_tests.unwrap_or_default() == Filter::Run
-                    && possible.is_pass_or_fail()
-            }
+            SkipReason::Slow => options.select.slow() == Filter::Run && tree.is_slow(possible),
+            _ => options.select.pass_fail() == Filter::Run && possible.is_pass_or_fail(),
         };
         if may_be_selected { None } else { Some(reason) }
     }
@@ -327,17 +321,9 @@ impl<'a> Instance<'a> {
                     skip.reason = rule.reason.map(String::from);
                 }
             }
-            SkipReason::Slow => {
-                skip.rule = option(
-                    "--slow-tests",
-                    options.select.slow_tests.unwrap_or_default(),
-                )
-            }
+            SkipReason::Slow => skip.rule = option("--slow-tests", options.select.slow()),
             SkipReason::PassFail => {
-                skip.rule = option(
-                    "--pass-fail-tests",
-                    options.select.pass_fail_tests.unwrap_or_default(),
-                );
+                skip.rule = option("--pass-fail-tests", options.select.pass_fail());
             }
             SkipReason::Flaky => skip.rule = option("--flaky-tests", Filter::Skip),
             SkipReason::SkippedByHost => {

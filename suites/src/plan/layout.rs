@@ -30,7 +30,7 @@ impl Layout {
         // Node has files called `testcfg.py` too.
         if node::is_root(root) {
             Self::Node
-        } else if v8::is_root(root) || test_root != root && any_suite(&test_root, is_v8_suite) {
+        } else if v8::is_root(root) || any_suite(&test_root, is_v8_suite) {
             Self::V8
         } else {
             Self::Plain
@@ -75,7 +75,12 @@ impl Checkout {
                         let dir = options.root.join(&options.outdir);
                         options.root.list(&dir).map_err(ReadError::at(&dir))?;
                     }
-                    Self::Plain(Arc::new(plain::facts(options)?))
+                    // A build of V8 provides its programs, but neither flags nor variables.
+                    let mut build_dir = None;
+                    if options.uses_own_engine() {
+                        build_dir = v8::find_build(&options)?.map(|build| build.dir);
+                    }
+                    Self::Plain(Arc::new(plain::facts(options, build_dir)?))
                 }
             },
         )

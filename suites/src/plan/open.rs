@@ -33,7 +33,7 @@ impl Tree {
         let run = Arc::clone(&project.run);
         let selected = selected_variants(&run)?;
         let mut notes = Notes {
-            warnings: project.replacements.clone(),
+            warnings: project.warnings.clone(),
             ..Notes::default()
         };
         if let Some(v8) = project.checkout.v8() {

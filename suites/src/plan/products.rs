@@ -25,6 +25,7 @@ use crate::files::select::Unmatched;
 use crate::kind::{Bound, Conventions, Scoring};
 use crate::kit::error::{EngineError, OpenError, ReadError};
 use crate::kit::option_groups::{NodeOptions, Test262Options, V8Options};
+use crate::kit::owned;
 
 /// How the environment of all tests of a run differs from the caller's.
 #[derive(Clone, Copy, Debug, Default)]
@@ -364,9 +365,14 @@ impl Products {
     /// Returns a warning for each of these keys whose option only some suites have, if no selected suite uses it.
     pub fn unused_options(&self, typed: &[String]) -> Vec<String> {
         let groups = [
-            (keys::<V8Options>(), "V8's own suites"),
-            (keys::<NodeOptions>(), "Node's own suites"),
+            (keys::<V8Options>(), "V8's tests"),
+            (keys::<NodeOptions>(), "Node's tests"),
             (keys::<Test262Options>(), "test262 on any engine"),
+            (
+                owned(&["host"]),
+                "test262 on any engine, WPT and Node's tests",
+            ),
+            (owned(&["wptreport"]), "WPT"),
         ];
         let mut warnings = Vec::new();
         for (keys, suites) in groups {

@@ -25,8 +25,8 @@ pub struct Project {
     pub checkout: Checkout,
     /// The suites that options name. They need no directory among the others.
     pub named_suites: Vec<String>,
-    /// A line for each of the checkout's own suites that one of these replaces.
-    pub replacements: Vec<String>,
+    /// A line for each of the checkout's own suites that one of these replaces, and for a test262 that no option names.
+    pub warnings: Vec<String>,
     custom: CustomLoader,
     test262: Option<Test262Loader>,
     wpt: Option<WptLoader>,
@@ -57,12 +57,14 @@ impl Project {
             test262: Test262Loader::new(&run),
             wpt: WptLoader::new(&run),
             named_suites: Vec::new(),
-            replacements: Vec::new(),
+            warnings: Vec::new(),
             checkout,
             run,
         };
         if project.test262.is_some() {
             project.add_named_suite(test262::SUITE, "--test262")?;
+        } else {
+            project.warn_of_unnamed_test262();
         }
         if project.wpt.is_some() {
             project.add_named_suite(wpt::SUITE, "--wpt")?;
@@ -71,6 +73,20 @@ impl Project {
             project.add_named_suite(&name, GTEST)?;
         }
         Ok(project)
+    }
+
+    /// Warns if a run of all suites would pass over a checkout of test262 among them.
+    fn warn_of_unnamed_test262(&mut self) {
+        let dir = self.run.test_root.join(test262::SUITE);
+        if self.run.options.tests.is_empty()
+            && test262::is_root(&dir)
+            && self.loader(&dir, test262::SUITE).is_none()
+        {
+            let shown = self.run.relative(&dir).display();
+            self.warnings.push(format!(
+                "the tests in {shown} run only with --test262 {shown}"
+            ));
+        }
     }
 
     /// Adds the suite that an option names.
@@ -97,7 +113,7 @@ impl Project {
         }
         if is_own && option != GTEST {
             let line = format!("{option} replaces the suite in {}", shown.display());
-            self.replacements.push(line);
+            self.warnings.push(line);
         }
         self.named_suites.push(name.to_owned());
         Ok(())

@@ -233,17 +233,11 @@ impl Tree {
         let options = &self.run.options;
         if outcomes.has(self.skip_words()) && !options.select.run_skipped {
             Some(SkipReason::Rule)
-        } else if options
-            .select
-            .slow_tests
-            .unwrap_or_default()
-            .leaves_out(self.is_slow(outcomes))
-        {
+        } else if options.select.slow().leaves_out(self.is_slow(outcomes)) {
             Some(SkipReason::Slow)
         } else if options
             .select
-            .pass_fail_tests
-            .unwrap_or_default()
+            .pass_fail()
             .leaves_out(outcomes.is_pass_or_fail())
         {
             Some(SkipReason::PassFail)

@@ -257,14 +257,16 @@ impl ShellProbe {
     /// # Errors
     /// Tests cannot run on the shell.
     pub fn host_file(options: Options) -> Result<String, OpenError> {
-        Ok(match Self::for_run(&plain::facts(options)?)?.find()? {
-            Finding::Drafted(draft) => draft.text(),
-            Finding::Shipped { kind, aborts } => format!(
-                "# The shell is that of a shipped host, which `runner host show {kind}` prints. Keys and sections that you add\n\
+        Ok(
+            match Self::for_run(&plain::facts(options, None)?)?.find()? {
+                Finding::Drafted(draft) => draft.text(),
+                Finding::Shipped { kind, aborts } => format!(
+                    "# The shell is that of a shipped host, which `runner host show {kind}` prints. Keys and sections that you add\n\
                  # here replace those, except for [flags] and [[left-out]], which are added.\nextends = \"{kind}\"\n{}",
-                if aborts { "abort = \"fail\"\n" } else { "" }
-            ),
-        })
+                    if aborts { "abort = \"fail\"\n" } else { "" }
+                ),
+            },
+        )
     }
 
     /// Runs all checks on the shell and the host of these options. Returns the title of each, and why it failed, if it did.
@@ -272,7 +274,7 @@ impl ShellProbe {
     /// # Errors
     /// There is no host, or the shell does not start.
     pub fn check_host(options: Options) -> Result<Vec<(HostCheck, Option<String>)>, OpenError> {
-        let run = plain::facts(options)?;
+        let run = plain::facts(options, None)?;
         let probe = Self::for_run(&run)?;
         let (host, _) = host_of(&run)?;
         // If no script runs, each check that must fail would seem to work.

@@ -70,7 +70,7 @@ impl SuiteKind for Arc<Test262Suite> {
         SuiteInfo {
             programs: vec![self.program.clone()],
             directories: vec![self.run.root().join(&self.place)],
-            options: keys::<Test262Options>(),
+            options: [keys::<Test262Options>(), vec!["host".into()]].concat(),
             trials: self.trials(),
             skipped: self.run.build.skips_other_suites(),
             // The tests quote the specification and each other, while their paths say exactly what they test.

@@ -18,5 +18,6 @@ mod table_file;
 mod tables;
 mod tree;
 
+pub use build::find_build;
 pub use sanitizers::adapted_sanitizer_options;
 pub use tree::{V8Tree, is_root, is_suite};

@@ -37,18 +37,8 @@ pub fn query(tree: &V8Tree, selectors: &[Selector]) -> RunnerQuery {
     let mut args = options(run);
     args.extend([
         option("--command-prefix", &run.options.command_prefix),
-        option(
-            "--slow-tests",
-            run.options.select.slow_tests.unwrap_or_default().as_str(),
-        ),
-        option(
-            "--pass-fail-tests",
-            run.options
-                .select
-                .pass_fail_tests
-                .unwrap_or_default()
-                .as_str(),
-        ),
+        option("--slow-tests", run.options.select.slow().as_str()),
+        option("--pass-fail-tests", run.options.select.pass_fail().as_str()),
     ]);
     if let Some(shard) = run.options.shard {
         args.push(option("--shard-run", shard.run.to_string()));

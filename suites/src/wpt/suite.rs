@@ -79,6 +79,7 @@ impl SuiteKind for Arc<WptSuite> {
         SuiteInfo {
             programs: vec![self.program.clone()],
             directories: vec![self.checkout.to_path_buf()],
+            options: vec!["host".into(), "wptreport".into()],
             trials: vec![trial(self)],
             keeps_lang: true,
             skipped: self.run.build.skips_other_suites(),

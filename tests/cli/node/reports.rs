@@ -153,6 +153,6 @@ fn options_without_effect_say_so() {
     says(
         &Fixture::with(&[("a", "")]).run(&["--worker"]),
         0,
-        &["--worker has no effect on the selected tests: it is for Node's own suites"],
+        &["--worker has no effect on the selected tests: it is for Node's tests"],
     );
 }

@@ -70,11 +70,13 @@ pub fn debug(
     let scratch = scratch::path(&run, None);
     let mut scratch_dir = ScratchDir::new(&scratch, 0);
     case.prefix.splice(..0, debugger.iter().cloned());
-    // The debugger keeps the terminal, and needs more memory than the test may have.
+    // The debugger keeps the terminal, and the limits of this process.
     if let Some(process) = &mut case.process {
         process.streams = Streams::Pipes;
         process.input = None;
         process.address_space = None;
+        process.no_core = false;
+        process.umask = None;
     }
     let marker = run.value(LeaseId(0));
     if let Some(setup) = &case.setup {

@@ -33,7 +33,7 @@ impl EventsFile {
     /// # Errors
     /// No descriptor is left.
     pub fn new(outputs: &Outputs) -> io::Result<Self> {
-        if outputs.reports.events.as_deref() != Some(Path::new("-")) {
+        if outputs.live.events.as_deref() != Some(Path::new("-")) {
             return Ok(Self::default());
         }
         Ok(Self(RefCell::new(Some(take_stdout()?))))
@@ -107,7 +107,7 @@ impl Recording {
         files: &mut ReportFiles,
         errors: &mut Vec<ReportError>,
     ) -> Self {
-        let paths = &request.outputs.reports;
+        let paths = &request.outputs.live;
         let mut recording = Self {
             store,
             ..Self::default()
@@ -278,7 +278,7 @@ pub fn run_info(request: &Request, tests: &[String]) -> RunInfo {
         version: env!("CARGO_PKG_VERSION").into(),
         machine: flotilla_os::host_name(),
         platform: format!("{OS}-{ARCH}"),
-        label: request.outputs.reports.label.clone(),
+        label: request.outputs.live.label.clone(),
         argv: environment.argv.iter().map(text_of).collect(),
         request: request.form(tests),
         root: text_of(&request.subject.root),

@@ -330,7 +330,7 @@ impl<'a> Reporters<'a> {
     fn try_add_logs(&mut self, by_default: bool) -> Result<(), ReportError> {
         let paths = &self.outputs.reports;
         let mut schedule = paths.log_test_schedule.clone();
-        let mut memory = paths.log_system_memory.clone();
+        let mut memory = self.outputs.live.log_system_memory.clone();
         if by_default && let Some(results) = &paths.json_report {
             schedule = schedule.or_else(|| log_beside(results, "test_schedule.log"));
             // V8 does not write this log if psutil is not installed.
@@ -453,7 +453,9 @@ pub fn discard_old(request: &Request) {
     let paths = &request.outputs.reports;
     let mut files = report_files(request);
     reserve_list(&request.outputs, &mut files);
-    let page = paths
+    let page = request
+        .outputs
+        .live
         .html
         .clone()
         .filter(|path| check_output_name(path).is_ok());

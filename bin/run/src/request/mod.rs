@@ -38,7 +38,7 @@ pub use self::environment::{Environment, OwnProgram, ProgramError, SANITIZER_OPT
 pub use self::executors::{CacheMode, Checked, LaunchTable, RemoteTable, RemoteUrl};
 pub use self::invocation::Invocation;
 pub use self::machines::{ExecutorOptions, Machines};
-pub use self::outputs::{ConsoleOutput, Outputs, ReportOptions};
+pub use self::outputs::{ConsoleOutput, LiveOptions, Outputs, ReportOptions};
 pub use self::policy::{BaselinePolicy, CutOff, MAX_FAILURES, Order, Policy};
 pub use self::sandbox_view::SandboxView;
 pub use self::selection::Selection;

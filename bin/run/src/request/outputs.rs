@@ -14,6 +14,8 @@ pub struct Outputs {
     pub console: Option<ConsoleOutput>,
     /// The reports.
     pub reports: ReportOptions,
+    /// The outputs that only the run itself can give.
+    pub live: LiveOptions,
     /// Whether the HTML report is opened in a browser.
     pub opens_html: bool,
     /// Whether expected files are updated from what their tests print.
@@ -91,20 +93,9 @@ option_group! {
 }
 
 option_group! {
-    /// The reports that a run writes. Paths are as the user has named them.
+    /// The reports that a run or its replay writes. Paths are as the user has named them.
     #[command(next_help_heading = heading::REPORTS)]
     pub struct ReportOptions {
-        /// Write an HTML report to this file. It is self-contained and works offline.
-        #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "list_format", "cat", "debugger"])]
-        #[serde(with = "OnePath")]
-        pub html: Option<PathBuf> [typed_only],
-
-        /// Write the events of the run to this file as they happen, one JSON object per line.
-        /// With -, they go to standard output, and everything else to standard error.
-        #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "list_format", "cat", "debugger"])]
-        #[serde(with = "OnePath")]
-        pub events: Option<PathBuf> [typed_only],
-
         /// Write results to this file as JSON, in V8's format.
         #[arg(long, visible_alias = "json-test-results", value_name = "FILE")]
         #[serde(alias = "json-test-results", with = "OnePath")]
@@ -123,10 +114,6 @@ option_group! {
         #[arg(long, value_name = "FILE")]
         #[serde(with = "OnePath")]
         pub logfile: Option<PathBuf> [below_root],
-
-        /// What 'runner runs merge' calls this run's configuration in a matrix [default: its platform and its build].
-        #[arg(long, value_name = "LABEL")]
-        pub label: Option<String>,
 
         /// Number of slowest tests in --time and --json-report [default: 100].
         #[arg(long, value_name = "N")]
@@ -153,17 +140,6 @@ option_group! {
         #[serde(with = "OnePath")]
         pub log_test_schedule: Option<PathBuf> [typed_only],
 
-        /// Write the system's memory usage to this file every two seconds [default: memory_stats.log beside the file
-        /// of --json-report, if the tree's own runner writes one].
-        #[arg(long, value_name = "FILE")]
-        #[serde(with = "OnePath")]
-        pub log_system_memory: Option<PathBuf> [typed_only],
-
-        /// Keep the file that the engine runs for each test, with the harness in front of it, in this directory.
-        #[arg(long, value_name = "DIR", help_heading = heading::TEST262)]
-        #[serde(with = "OnePath")]
-        pub keep_compiled: Option<PathBuf> [typed_only],
-
         /// Write how many tests pass in each directory, feature and edition, or each module of Node.js, to this file: a
         /// page (.html), a badge (.svg), JSON (.json), or else Markdown. Can be repeated.
         #[arg(long, value_name = "FILE", help_heading = heading::TEST262)]
@@ -177,6 +153,38 @@ option_group! {
         /// Whether the user has not named that list, because it is the project's own.
         #[arg(skip)] #[serde(skip)]
         pub is_projects_list: bool [none],
+    }
+}
+
+option_group! {
+    /// The outputs that a replay cannot give. Paths are as the user has named them.
+    #[command(next_help_heading = heading::REPORTS)]
+    pub struct LiveOptions {
+        /// Write an HTML report to this file. It is self-contained and works offline.
+        #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "list_format", "cat", "debugger"])]
+        #[serde(with = "OnePath")]
+        pub html: Option<PathBuf> [typed_only],
+
+        /// Write the events of the run to this file as they happen, one JSON object per line.
+        /// With -, they go to standard output, and everything else to standard error.
+        #[arg(long, value_name = "FILE", conflicts_with_all = ["list", "list_format", "cat", "debugger"])]
+        #[serde(with = "OnePath")]
+        pub events: Option<PathBuf> [typed_only],
+
+        /// What 'runner runs merge' calls this run's configuration in a matrix [default: its platform and its build].
+        #[arg(long, value_name = "LABEL")]
+        pub label: Option<String>,
+
+        /// Write the system's memory usage to this file every two seconds [default: memory_stats.log beside the file
+        /// of --json-report, if the tree's own runner writes one].
+        #[arg(long, value_name = "FILE")]
+        #[serde(with = "OnePath")]
+        pub log_system_memory: Option<PathBuf> [typed_only],
+
+        /// Keep the file that the engine runs for each test, with the harness in front of it, in this directory.
+        #[arg(long, value_name = "DIR", help_heading = heading::TEST262)]
+        #[serde(with = "OnePath")]
+        pub keep_compiled: Option<PathBuf> [typed_only],
     }
 }
 

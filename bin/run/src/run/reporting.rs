@@ -84,7 +84,7 @@ pub(super) fn report_context(
                 .to_string(),
         );
     }
-    let kept = request.outputs.reports.keep_compiled.as_ref();
+    let kept = request.outputs.live.keep_compiled.as_ref();
     Context {
         root: plan.root.clone(),
         is_sandboxed: subject.sandbox,
@@ -156,7 +156,9 @@ impl<'a> Reporting<'a> {
                 },
             );
         }
-        if let Some(warming) = &plan.options.warm {
+        if let Some(warming) = &plan.options.warm
+            && products.unused_options(&["warm".into()]).is_empty()
+        {
             reporters.add(Stage::Live, WarmGuard(warming.clone()));
         }
         reporters.add_summary(self.rerun());

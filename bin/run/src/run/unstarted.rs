@@ -51,9 +51,8 @@ pub(super) fn finish(
         end.conclusion().exit_code,
         ExitCode::Usage | ExitCode::Success
     );
-    let has_files = !reporters.files.is_empty()
-        || outputs.reports.events.is_some()
-        || outputs.reports.html.is_some();
+    let has_files =
+        !reporters.files.is_empty() || outputs.live.events.is_some() || outputs.live.html.is_some();
     let store = if has_no_news && !has_files {
         None
     } else {

@@ -146,7 +146,10 @@ fn check_options(request: &Request) -> Result<(), BisectError> {
         policy, outputs, ..
     } = request;
     let configured = request.configured.clone().unwrap_or_default();
-    if outputs.reports != configured.outputs.reports || outputs.updates_expected {
+    if outputs.reports != configured.outputs.reports
+        || outputs.live != configured.outputs.live
+        || outputs.updates_expected
+    {
         return Err(BisectError::Option(
             "options that write reports or other files",
         ));

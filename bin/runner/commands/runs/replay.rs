@@ -56,39 +56,11 @@ pub struct ReplayArgs {
     #[arg(long, help_heading = heading::OUTPUT)]
     time: bool,
 
-    /// Number of slowest tests in --time and --json-report [default: 100].
-    #[arg(long, value_name = "N", help_heading = heading::REPORTS)]
-    slow_tests_cutoff: Option<usize>,
-    /// Write results to this file as JSON, in V8's format.
-    #[arg(long, visible_alias = "json-test-results", value_name = "FILE", help_heading = heading::REPORTS)]
-    json_report: Option<PathBuf>,
-    /// Write a JUnit XML report to this file.
-    #[arg(long, visible_alias = "junitout", value_name = "FILE", help_heading = heading::REPORTS)]
-    junit: Option<PathBuf>,
-    /// Write results to this file as TAP.
-    #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
-    logfile: Option<PathBuf>,
-    /// Name of the test suite in the JUnit report [default: that of your project's directory, else v8tests].
-    #[arg(long, value_name = "NAME", help_heading = heading::REPORTS)]
-    junittestsuite: Option<String>,
+    #[command(flatten)]
+    reports: ReportOptions,
     /// Write a new list of the tests that did not pass to this file, for --expectations.
     #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
     write_expectations: Option<PathBuf>,
-    /// Write the scores to this file: .md, .json, .html or .svg. Can be repeated.
-    #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
-    conformance: Vec<PathBuf>,
-    /// Append a line for each verdict to this file.
-    #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
-    ci_test_completion: Option<PathBuf>,
-    /// Write the outcome of every attempt to this file, as JSON in Chromium's format 3.
-    #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
-    flakiness_results: Option<PathBuf>,
-    /// Write the results of the Web Platform Tests to this file, as JSON in the format of wpt.fyi.
-    #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
-    wptreport: Option<PathBuf>,
-    /// Write the start and end time of every attempt to this file.
-    #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
-    log_test_schedule: Option<PathBuf>,
     /// On GitHub Actions, print no annotations and write no job summary.
     #[arg(long, help_heading = heading::REPORTS)]
     no_github: bool,
@@ -211,19 +183,20 @@ fn read_cases(place: &Records, run: &RunRef, reader: &RunReader) -> Result<(), C
 
 impl ReplayArgs {
     fn files(&self) -> impl Iterator<Item = &PathBuf> {
+        let reports = &self.reports;
         [
-            &self.json_report,
-            &self.junit,
-            &self.logfile,
+            &reports.json_report,
+            &reports.junit,
+            &reports.logfile,
             &self.write_expectations,
-            &self.ci_test_completion,
-            &self.flakiness_results,
-            &self.wptreport,
-            &self.log_test_schedule,
+            &reports.ci_test_completion,
+            &reports.flakiness_results,
+            &reports.wptreport,
+            &reports.log_test_schedule,
         ]
         .into_iter()
         .flatten()
-        .chain(&self.conformance)
+        .chain(&reports.conformance)
     }
 
     fn console(&self) -> ConsoleOutput {
@@ -248,18 +221,8 @@ impl ReplayArgs {
         Outputs {
             console: Some(self.console()),
             reports: ReportOptions {
-                json_report: self.json_report.clone(),
-                junit: self.junit.clone(),
-                logfile: self.logfile.clone(),
                 write_expectations: self.write_expectations.clone(),
-                conformance: self.conformance.clone(),
-                ci_test_completion: self.ci_test_completion.clone(),
-                flakiness_results: self.flakiness_results.clone(),
-                wptreport: self.wptreport.clone(),
-                log_test_schedule: self.log_test_schedule.clone(),
-                slow_tests_cutoff: self.slow_tests_cutoff,
-                junittestsuite: self.junittestsuite.clone(),
-                ..ReportOptions::default()
+                ..self.reports.clone()
             },
             github: github_step(environment, self.no_github, self.progress, &context.root),
             ..Outputs::default()

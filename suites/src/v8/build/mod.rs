@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use config::Mips;
 use locate::LocatedBuild;
 
+pub use self::locate::find as find_build;
 use super::dialect::{Dchecks, Dialect, Layout, Property, SANITIZED, Simulator};
 use super::runner_source::{Key, Keys, build_keys, unbuilt_variables};
 use crate::expectations::Variable;
