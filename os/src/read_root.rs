@@ -150,6 +150,10 @@ impl ReadRoot {
                 return Err(ErrorKind::PermissionDenied.into());
             }
         }
+        #[cfg(not(target_os = "linux"))]
+        if !self.forbidden.is_empty() {
+            return Err(ErrorKind::Unsupported.into());
+        }
         Ok(file)
     }
 
