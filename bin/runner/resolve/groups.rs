@@ -210,7 +210,6 @@ impl Given<'_> {
         }
         // For V8's runner, 0 asks for a new seed.
         invocation.random_seed.take_if(|seed| *seed == 0);
-        invocation.command_prefix.take_if(|words| words.is_empty());
         invocation
     }
 

@@ -33,7 +33,7 @@ pub struct Options {
     pub node_context: NodeContext,
     /// The options of test262.
     pub test262: Test262Options,
-    /// The caller's environment variables, as far as they are text.
+    /// Those of the caller's environment variables that suites look at: LANG, ASAN, and the options of sanitizers.
     pub variables: Arc<BTreeMap<String, String>>,
     /// The directory of the build (`--outdir`), relative to the root. It, or its directory `build`, contains
     /// `v8_build_config.json`.

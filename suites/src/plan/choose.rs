@@ -178,14 +178,14 @@ impl<'a> SelectionContext<'a> {
                     variation: Some((*variation).to_owned()),
                 }));
             }
-            let is_of_only_suite = known.len() == 1 && self.own_selectors(text, known).is_some();
+            let is_own_form = known.len() == 1 && self.own_selectors(text, known).is_some();
             // A test's own name may end in brackets.
             let selectors = match Selector::new(text, Origin::Pattern) {
                 // Not only of the suites that run by default.
                 named
                     if named.suite.contains('*')
                         && self.is_pattern_of_names(text)
-                        && !is_of_only_suite =>
+                        && !is_own_form =>
                 {
                     self.selectors_of_pattern(text, known)
                 }

@@ -59,12 +59,30 @@ impl Invocation {
     /// Returns the words by which the history tells configurations apart: the options with the rule `history`, and then
     /// the engine's own flags.
     pub fn configuration(&self) -> Vec<String> {
-        let options = Values::of(self).only(|option| option.rule.history);
+        let mut options = Values::of(self).only(|option| option.rule.history);
+        // An empty value only cancels that of a file.
+        options.0.retain(|(_, value)| value != "");
         [
             &options.labels()[..],
             &self.extra_flags,
             &self.node.node_args,
         ]
         .concat()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_empty_prefix_is_no_configuration_of_its_own() {
+        let with = |prefix: &str| Invocation {
+            command_prefix: Some(prefix.into()),
+            timeout: Some(5),
+            ..Invocation::default()
+        };
+        assert_eq!(with("nice").configuration(), ["--command-prefix=nice"]);
+        assert_eq!(with("").configuration(), [""; 0]);
     }
 }
