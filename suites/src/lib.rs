@@ -47,7 +47,6 @@ pub use kind::OwnTest;
 pub use kind::{Bound, Conventions, Layout, Missing, Scoring};
 pub use kit::cause::Cause;
 pub use kit::error::{EngineError, HostError, OpenError, OwnRunnerError, ProbeError, ReadError};
-pub use kit::host_arch;
 pub use kit::option_groups::{
     BuildFlags, Filter, FlakyTests, Framework, NodeOptions, OnMissing, SelectOptions, SuiteOptions,
     Test262Options, V8Options,
@@ -55,6 +54,7 @@ pub use kit::option_groups::{
 pub use kit::options::{
     ChangedFiles, FilterFacts, Listings, NodeContext, Options, Shard, Shell, Warming,
 };
+pub use kit::{host_arch, map_in_parallel};
 pub use node::{NodeStatus, Runtime};
 pub use plan::choose::Wanted;
 pub use plan::description::Description;

@@ -1,7 +1,7 @@
 //! The outer layer of `runner --sandbox`: what it lets in and out, what it rejects, and how it stands in for `runner`.
 
-use std::fs;
-use std::os::unix::fs::{MetadataExt, symlink};
+use std::fs::{self, Permissions};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
@@ -327,6 +327,43 @@ fn tests_that_root_starts_cannot_read_roots_files_or_leave_a_setuid_program() {
     );
     let created = tree.path("new").metadata().unwrap();
     assert_eq!((created.uid(), created.mode() & 0o6000), (0, 0));
+}
+
+#[test]
+#[ignore = "needs confinement"]
+fn a_checkout_with_a_hard_link_to_the_outside_or_a_setuid_program_is_rejected() {
+    let user = User::new();
+    let tree = scripts("", "echo changed >out/a/link");
+    tree.file("out/file", "");
+    tree.file("out/a/other", "");
+    let link = tree.path("out/a/link");
+
+    // Build tools link files within a checkout, which is harmless.
+    fs::hard_link(tree.path("out/file"), &link).unwrap();
+    says(&run(&user, &tree, ""), 0, &["1 passed"]);
+
+    tree.file(".git/config", CANARY);
+    tree.file("runner.toml", "");
+    let protected = [".git/config", "runner.toml"].map(|name| tree.path(name));
+    for target in protected.iter().chain([&user.path(".ssh/key")]) {
+        let before = fs::read(target).unwrap();
+        fs::remove_file(&link).unwrap();
+        fs::hard_link(target, &link).unwrap();
+        for words in ["", "list", "--junit=out/a/link"] {
+            says(&run(&user, &tree, words), 2, &["out/a/link", "hard link"]);
+        }
+        assert_eq!(fs::read(target).unwrap(), before);
+    }
+    fs::remove_file(&link).unwrap();
+
+    let set_mode = |path, mode| fs::set_permissions(tree.path(path), Permissions::from_mode(mode));
+    set_mode("out/file", 0o4755).unwrap();
+    says(&run(&user, &tree, ""), 2, &["out/file", "setuid"]);
+    set_mode("out/file", 0o755).unwrap();
+
+    set_mode("out/a", 0o100).unwrap();
+    says(&run(&user, &tree, ""), 2, &["out/a", "cannot be checked"]);
+    set_mode("out/a", 0o755).unwrap();
 }
 
 #[test]

@@ -196,8 +196,10 @@ impl<'a> Boundary<'a> {
 
     /// Reads the user's `runner.toml`. It is passed on as text, because the file may contain credentials.
     fn add_user_config(&mut self, options: &mut UserOptions) -> Result<(), SandboxError> {
-        let is_wanted = options.value("no-config").is_none();
-        let Some(path) = UserOptions::file(self.environment).filter(|_| is_wanted) else {
+        if options.value("no-config").is_some() {
+            return Ok(());
+        }
+        let Some(path) = UserOptions::file(self.environment) else {
             return Ok(());
         };
         if self.resolver.passes_through_checkout(&path) {

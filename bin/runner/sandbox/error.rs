@@ -66,6 +66,16 @@ pub enum PathProblem {
         "--watch would not notice when this file is replaced\nhelp: also pass its directory with --inputs"
     )]
     Unwatchable,
+    #[error(
+        "it has a hard link outside the checkout, which would change if a test wrote to it\nhelp: replace such files with copies; `find . -type f -links +1` lists them, and pnpm avoids them with --package-import-method=copy"
+    )]
+    HardLink,
+    #[error(
+        "it is a setuid or setgid program, which a test could rewrite\nhelp: clear these bits with `chmod ug-s`"
+    )]
+    Setuid,
+    #[error("it cannot be checked for hard links: {0}\nhelp: make it readable, or remove it")]
+    Unchecked(#[source] io::Error),
     #[error("it is neither a regular file nor a pipe")]
     NotFile,
     #[error(transparent)]

@@ -2,10 +2,13 @@
 //!
 //! This code runs with all of the user's privileges, in a checkout that may be hostile. So it reads only the command line,
 //! the environment and the user's own `runner.toml`. It must never open a file in the checkout or follow a symlink there.
+//! Only [`check_checkout`] looks at the checkout, and it does so from inside.
 
 #[cfg(target_os = "linux")]
 mod boundary;
 mod error;
+#[cfg(target_os = "linux")]
+mod hard_links;
 mod options;
 #[cfg(target_os = "linux")]
 mod paths;
@@ -45,25 +48,44 @@ const REJECTED_OPTIONS: [(&str, &str); 10] = [
 const ONLY_LOCAL: &str = "the sandbox has no network, and runs all tests on this machine";
 
 /// Runs the command inside the sandbox if the user has asked for that, and returns its exit code. Returns `None` if the
-/// caller should run it, which includes the case that this process is inside already.
+/// caller should run it, which includes the case that this process is inside already and the checkout is safe to use.
 pub fn run_if_requested(name: &str, matches: &ArgMatches, environment: &Environment) -> Option<u8> {
     let full_name = match matches.subcommand_name() {
         Some(inner) => format!("{name} {inner}"),
         None if name == "host" => "host list".to_owned(),
         None => name.to_owned(),
     };
-    if environment.sandbox.is_some() || WITHOUT_TREE.contains(&full_name.as_str()) {
+    if WITHOUT_TREE.contains(&full_name.as_str()) {
         return None;
+    }
+    if environment.sandbox.is_some() {
+        return check_checkout(environment).err().map(report);
     }
     let options = UserOptions::typed(&full_name, matches);
     if !options.asks_for_sandbox(environment) {
         return None;
     }
     let result = check_supported(name, &options).and_then(|()| enter(options, environment));
-    Some(result.unwrap_or_else(|error| {
-        notice!("runner: {error}");
-        error.exit_code().into()
-    }))
+    Some(result.unwrap_or_else(report))
+}
+
+/// Prints an error, and returns its exit code.
+fn report(error: SandboxError) -> u8 {
+    notice!("runner: {error}");
+    error.exit_code().into()
+}
+
+/// Inside the sandbox, checks that writing to the checkout affects nothing else. Call it before anything is written or run.
+///
+/// # Errors
+/// The checkout contains a hard link to a file outside, or a setuid program.
+#[cfg_attr(not(target_os = "linux"), expect(unused_variables))]
+pub fn check_checkout(environment: &Environment) -> Result<(), SandboxError> {
+    #[cfg(target_os = "linux")]
+    if let Some(view) = &environment.sandbox {
+        hard_links::check(view.checkout())?;
+    }
+    Ok(())
 }
 
 /// Reminds the user of the boundary after the subcommand `name` has ended inside.

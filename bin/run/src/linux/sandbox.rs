@@ -13,7 +13,7 @@ use crate::helper_commands::job_process_command;
 use crate::request::{Environment, SandboxView};
 
 /// What is read-only in the checkout. What is written there would run outside the sandbox sooner or later.
-const READ_ONLY: [&str; 2] = [".git", "runner.toml"];
+pub const READ_ONLY: [&str; 2] = [".git", "runner.toml"];
 
 /// Returns the confinement that shows the checkout and the inputs of a view. Both layers start from it.
 pub fn checkout_confinement(view: &SandboxView) -> Confinement {

@@ -12,6 +12,7 @@ use self::keys::{Key, Keyboard};
 use self::polling::{Wakeup, WatchedFiles};
 use crate::runner::args::Args;
 use crate::runner::resolve::{Mode, ResolveError, resolve};
+use crate::runner::sandbox::check_checkout;
 
 /// The control sequence that clears the screen. What has scrolled away stays.
 const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
@@ -58,6 +59,11 @@ pub fn main(args: &Args, first: &Request, tell: &dyn Fn(String)) -> ExitCode {
         if let Err(error) = first.environment.program.path() {
             tell_error(&error);
             return ExitCode::Broken;
+        }
+        // A build may have added hard links since the last round.
+        if let Err(error) = check_checkout(&first.environment) {
+            tell_error(&error);
+            return error.exit_code();
         }
         let resolved = resolve(&chosen, &Mode::Watch, &first.environment, tell);
         record = match resolved.map_err(ResolveError::from) {
