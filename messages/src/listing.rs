@@ -257,7 +257,7 @@ pub trait ListRunner: fmt::Debug + Send + Sync {
 }
 
 /// The files for a warm engine. Each is written when it is taken.
-pub type WarmFiles<'a> = &'a mut dyn Iterator<Item = std::io::Result<PathBuf>>;
+pub type WarmFiles<'a> = &'a mut (dyn Iterator<Item = std::io::Result<PathBuf>> + Send);
 
 /// The reason why a test is skipped. Formats as `rule 'a*' (ALWAYS), test/s/s.status:3`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

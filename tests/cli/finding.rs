@@ -33,6 +33,14 @@ fn listed_by(script: &str) -> Fixture {
     tree
 }
 
+/// Regression: of two commands that listed tests at the same time, one could reap the other as an orphan, which is what
+/// the children of the main thread are taken for.
+#[test]
+fn a_lister_is_not_a_child_of_the_main_thread() {
+    let tree = listed_by("grep -qw $$ /proc/$PPID/task/$PPID/children || echo safe");
+    says(&tree.subcommand(&["list", "own"]), 0, &["own/safe"]);
+}
+
 /// Runs the runner as a user who cannot read everything.
 fn run_as_nobody(tree: &Fixture) -> Ran {
     const NOBODY: u32 = 65534;

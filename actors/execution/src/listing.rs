@@ -1,8 +1,9 @@
 //! Runs the commands that list tests, before a run and its actors exist.
 
 use std::ffi::OsString;
-use std::fmt;
+use std::panic::resume_unwind;
 use std::time::Duration;
+use std::{fmt, thread};
 
 use flotilla_messages::listing::WarmFiles;
 use flotilla_messages::warm::WarmError;
@@ -23,8 +24,6 @@ const REAPER_START: Duration = Duration::from_secs(2);
 
 /// Runs the commands that list tests like tests: each has a time limit, and none of its processes outlives it, even if
 /// this process is killed.
-///
-/// Call it on the main thread: see [`orphans`](flotilla_os::process).
 pub struct ListProcesses {
     launcher: Launcher,
     reaper: Vec<OsString>,
@@ -94,7 +93,20 @@ impl ListProcesses {
     }
 
     /// Calls `work`, whose processes must have the marker of the run that it gets, and ends what they leave behind.
-    fn guarded<T>(
+    fn guarded<T: Send>(
+        &self,
+        work: impl FnOnce(&RunId) -> Result<T, StartError> + Send,
+    ) -> Result<T, StartError> {
+        // `Orphans` treats every child of the main thread as an orphan. If a command were started there, another one
+        // that ends at the same time would reap or kill it.
+        thread::scope(|scope| {
+            let thread = thread::Builder::new().name("list".into());
+            let listing = thread.spawn_scoped(scope, || self.with_reaper(work))?;
+            listing.join().unwrap_or_else(|panic| resume_unwind(panic))
+        })
+    }
+
+    fn with_reaper<T>(
         &self,
         work: impl FnOnce(&RunId) -> Result<T, StartError>,
     ) -> Result<T, StartError> {

@@ -99,9 +99,10 @@ impl ShellProbe {
         for arg in args.iter_mut().filter(|arg| **arg == Arg::Harness) {
             arg.clone_from(&program);
         }
+        let (writable, dir) = (&self.files, self.dir.path());
         let mut files = checks.iter().map(|check| {
-            self.files.replace(FILE.as_ref(), &check.file)?;
-            Ok(self.dir.path().join(FILE))
+            writable.replace(FILE.as_ref(), &check.file)?;
+            Ok(dir.join(FILE))
         });
         let runner = self.listings.runner.as_ref()?;
         let outputs = match runner.run_warm(&self.command_with(&args), &mut files) {
