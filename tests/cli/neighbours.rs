@@ -265,6 +265,17 @@ fn suites_in_the_format_of_v8_are_found_in_any_test_root() {
     says(&tree.subcommand(&["list"]), 0, &["mjsunit/a", "own/plain"]);
 }
 
+/// Regression: if `test` was itself a suite, any `testcfg.py` beside it turned the project into a checkout of V8.
+#[test]
+fn a_directory_beside_the_only_suite_does_not_change_the_layout() {
+    let tree = Fixture::empty();
+    tree.file("test/suite.toml", "kind = 'files'\nfiles = '*.js'");
+    tree.file("test/a.js", "");
+    tree.file("tool/testcfg.py", "");
+    let ran = tree.subcommand(&["list", "--gc-stress", "--json"]);
+    says(&ran, 0, &[r#"["runner","shell","test/a.js"]"#]);
+}
+
 /// Regression: the built-in shell was tested in its place.
 #[test]
 fn a_plain_project_runs_the_engine_of_a_build_of_v8() {

@@ -34,9 +34,13 @@ impl<'de> Visitor<'de> for ValidKeys {
     fn visit_map<M: MapAccess<'de>>(self, mut map: M) -> Result<Self, M::Error> {
         while let Some(key) = map.next_key::<Key>()? {
             match key.0.as_str() {
-                "profile" => drop(map.next_value::<BTreeMap<String, Self>>()?),
+                "profile" => {
+                    map.next_value::<BTreeMap<String, Self>>()?;
+                }
                 // These are not flattened, so `Settings` has more exact places for their mistakes.
-                "launch" | "remote" => drop(map.next_value::<IgnoredAny>()?),
+                "launch" | "remote" => {
+                    map.next_value::<IgnoredAny>()?;
+                }
                 _ => map.next_value_seed(key)?,
             }
         }

@@ -39,12 +39,14 @@ pub struct Given<'a> {
 impl Given<'_> {
     /// Makes the request. That cannot fail, so that a command line which is refused has one too.
     pub fn request(&self) -> Request {
+        let test_root = self.settings.suites.test_root.as_deref();
+        let layout = Layout::at(&self.located.root, test_root);
         Request {
-            subject: self.subject(),
-            selection: self.selection(),
-            invocation: self.invocation(),
+            subject: self.subject(layout),
+            selection: self.selection(layout),
+            invocation: self.invocation(layout),
             policy: self.policy(),
-            machines: self.machines(),
+            machines: self.machines(layout),
             outputs: self.outputs(),
             typed: Values::of(&self.args.settings)
                 .by_key()
@@ -55,14 +57,7 @@ impl Given<'_> {
         }
     }
 
-    fn layout(&self) -> Layout {
-        Layout::at(
-            &self.located.root,
-            self.settings.suites.test_root.as_deref(),
-        )
-    }
-
-    fn subject(&self) -> Subject {
+    fn subject(&self, layout: Layout) -> Subject {
         let Self {
             args,
             settings,
@@ -71,6 +66,7 @@ impl Given<'_> {
         } = *self;
         Subject {
             root: located.root.clone(),
+            layout,
             is_root_named: located.is_named,
             no_config: args.tree.no_config,
             profile: args
@@ -99,7 +95,7 @@ impl Given<'_> {
             .map(String::from)
     }
 
-    fn selection(&self) -> Selection {
+    fn selection(&self, layout: Layout) -> Selection {
         let Self { args, settings, .. } = *self;
         let tests = lossy(&self.located.tests);
         let mut subcommands = tests.clone();
@@ -119,7 +115,7 @@ impl Given<'_> {
             shard: self.shard().unwrap_or_default(),
             rerun_failed: args.control.rerun_failed.clone(),
             options: SelectOptions {
-                variants: self.variants(),
+                variants: self.variants(layout),
                 slow_tests: quick.or(settings.select.slow_tests),
                 pass_fail_tests: quick.or(settings.select.pass_fail_tests),
                 ..settings.select
@@ -128,13 +124,13 @@ impl Given<'_> {
         }
     }
 
-    fn variants(&self) -> Option<String> {
+    fn variants(&self, layout: Layout) -> Option<String> {
         let args = self.args;
         if args.stress_only {
             Some("stress".into())
         } else if args.no_stress {
             Some("default,nocrankshaft".into())
-        } else if args.quickcheck && self.layout() == Layout::V8 {
+        } else if args.quickcheck && layout == Layout::V8 {
             Some("stress,default".into())
         } else {
             self.settings.chosen_variants()
@@ -186,10 +182,9 @@ impl Given<'_> {
         })
     }
 
-    fn invocation(&self) -> Invocation {
+    fn invocation(&self, layout: Layout) -> Invocation {
         let mut invocation = self.settings.invocation.clone();
         // The options of another layout must not reach a suite, nor the history. The plan names those that were typed.
-        let layout = self.layout();
         if layout != Layout::V8 {
             invocation.v8 = V8Options::default();
         }
@@ -232,7 +227,7 @@ impl Given<'_> {
             Some(Confirm::All) => ConfirmFailures::All,
             Some(Confirm::Off) => ConfirmFailures::Off,
         };
-        let default_list_timeout = Some(VERIFY_TIMEOUT).filter(|_| *mode == Mode::Verify);
+        let default_list_timeout = (*mode == Mode::Verify).then_some(VERIFY_TIMEOUT);
         Policy {
             repeats: self.repeats(),
             retries: settings.retries,
@@ -314,14 +309,14 @@ impl Given<'_> {
         }
     }
 
-    fn machines(&self) -> Machines {
+    fn machines(&self, layout: Layout) -> Machines {
         let mut machines = Machines {
             executors: self.args.executors.clone(),
             launch: self.launch(),
             remote: self.remote(),
             ..self.settings.machines.clone()
         };
-        if self.layout() == Layout::Node && machines.jobs.unwrap_or(0) == 0 {
+        if layout == Layout::Node && machines.jobs.unwrap_or(0) == 0 {
             let jobs = self.environment.text("JOBS");
             machines.jobs = jobs.and_then(|jobs| jobs.parse().ok());
         }

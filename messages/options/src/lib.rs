@@ -22,18 +22,18 @@ pub struct Rule {
     pub key_only: bool,
     /// Only the command line has it.
     pub typed_only: bool,
-    /// It is a path that is typed relative to the current directory. It is made absolute, and printed as short as possible.
+    /// The value is a path that is typed relative to the current directory. It is made absolute, and printed as short as possible.
     pub path: bool,
-    /// It is a name or a path. A path is printed as short as possible.
+    /// The value is a name or a path. A path is printed as short as possible.
     pub name_or_path: bool,
-    /// It is a path, which a checkout's `runner.toml` must keep below the root.
+    /// The value is a path, which a checkout's `runner.toml` must keep below the root.
     pub below_root: bool,
     /// The history keeps runs apart that differ in it. Seeds and limits do not have this, because each change would begin
     /// a new history.
     pub history: bool,
-    /// It chooses tests, so it is part of the description of a run's selection.
+    /// The option chooses tests, so it is part of the description of a run's selection.
     pub selects: bool,
-    /// It shows something private to other machines, so a checkout's `runner.toml` must have mode 0600 to set it.
+    /// The option shows something private to other machines, so a checkout's `runner.toml` must have mode 0600 to set it.
     pub secret: bool,
     /// A checkout's `runner.toml` cannot set it.
     pub user_only: bool,

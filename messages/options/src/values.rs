@@ -74,7 +74,7 @@ impl Values {
                 ..
             } = option.rule;
             if !key_only {
-                let here = here.filter(|_| path || name_or_path);
+                let here = if path || name_or_path { here } else { None };
                 words.extend(words_of(&option.key(), value, here));
             }
         }

@@ -20,9 +20,10 @@ pub const DEFAULT: &str = "default";
 pub type Lists = Vec<(String, Vec<String>)>;
 
 /// The layout of a tree, which provides its build, its variants and its groups of suites.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Layout {
     /// Any project that is neither of the other two.
+    #[default]
     Plain,
     /// A checkout of V8, or a directory of suites in V8's format.
     V8,

@@ -26,11 +26,10 @@ impl Layout {
     ///
     /// Only the tree's own files count: no other option, no build and no further suite changes it.
     pub fn at(root: &Path, test_root: Option<&Path>) -> Self {
-        let test_root = root.join(test_root.unwrap_or(default_test_root(root).as_ref()));
         // Node has files called `testcfg.py` too.
         if node::is_root(root) {
             Self::Node
-        } else if v8::is_root(root) || any_suite(&test_root, is_v8_suite) {
+        } else if v8::is_root(root) || has_v8_suites(root, test_root) {
             Self::V8
         } else {
             Self::Plain
@@ -178,6 +177,19 @@ pub fn default_test_root(root: &Path) -> &'static str {
     } else {
         other
     }
+}
+
+/// Whether a tree's directory of suites contains one in V8's format. `test_root` is the value of `--test-root`.
+fn has_v8_suites(root: &Path, test_root: Option<&Path>) -> bool {
+    let dir = match test_root {
+        Some(named) => named,
+        None => match default_test_root(root) {
+            // The root only stands in because `test` is itself a suite. Its other directories are not meant as suites.
+            "" => return false,
+            found => found.as_ref(),
+        },
+    };
+    any_suite(&root.join(dir), is_v8_suite)
 }
 
 /// Whether a directory is a suite by V8's rules. A custom suite may have a status file, too.

@@ -15,7 +15,7 @@ use flotilla_report::{
     Times, WithoutOutput, WptReport,
 };
 use flotilla_suites::expectations::may_be_plain_list;
-use flotilla_suites::{Products, Repeats, SETTINGS_FILE, proposed};
+use flotilla_suites::{Products, Repeats, proposed};
 
 use super::console::{console_of_style, is_brief, style};
 use super::finish::{Finished, finish};
@@ -422,20 +422,8 @@ pub fn proposed_features(root: &ReadRoot, subject: &Subject) -> Vec<String> {
 /// Returns the files for the reports of a run, none of which may be one that the run reads.
 pub fn report_files(request: &Request) -> ReportFiles {
     let subject = &request.subject;
-    let mut inputs = [
-        &subject.suites.expectations[..],
-        &subject.suites.skip_list,
-        &[SETTINGS_FILE.into()],
-    ]
-    .concat();
-    inputs.extend(
-        subject
-            .builds
-            .shell
-            .iter()
-            .chain(&subject.suites.host)
-            .map(PathBuf::from),
-    );
+    let mut inputs = subject.settings_files();
+    inputs.extend(subject.engine());
     inputs.extend(
         request
             .selection

@@ -119,22 +119,12 @@ impl RunFiles {
             ..
         } = request;
         let root = &subject.root;
-        let mut named: Vec<PathBuf> = [
-            &subject.suites.expectations[..],
-            &subject.suites.skip_list,
-            &subject.suites.gtest,
-        ]
-        .concat();
-        named.extend(
-            subject
-                .builds
-                .shell
-                .iter()
-                .chain(&subject.suites.host)
-                .map(PathBuf::from),
-        );
-        if !subject.no_config {
-            named.push(SETTINGS_FILE.into());
+        let mut named = subject.settings_files();
+        named.extend(subject.engine());
+        named.extend_from_slice(&subject.suites.gtest);
+        if subject.no_config {
+            named.retain(|path| *path != root.join(SETTINGS_FILE));
+        } else {
             named.extend(
                 environment
                     .config_directory

@@ -98,12 +98,7 @@ impl Request {
             &subject.suites.wpt,
         ];
         paths.extend(dirs.into_iter().flatten().cloned());
-        let engine = subject
-            .builds
-            .shell
-            .iter()
-            .filter(|shell| *shell != BUILTIN);
-        paths.extend(engine.map(PathBuf::from));
+        paths.extend(subject.engine());
         if let Some(outdir) = &subject.builds.outdir {
             match outdir.to_str() {
                 Some(list) if !subject.root.join(outdir).exists() => {

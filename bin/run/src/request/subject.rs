@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use flotilla_options::paths::OnePath;
 use flotilla_options::{Values, heading, option_group};
 use flotilla_report::record::OptionValues;
-use flotilla_suites::{Layout, SuiteOptions};
+use flotilla_suites::{Layout, SETTINGS_FILE, SuiteOptions};
 
 /// The value of `--shell` for the built-in shell.
 pub const BUILTIN: &str = "builtin";
@@ -15,6 +15,8 @@ pub const BUILTIN: &str = "builtin";
 pub struct Subject {
     /// The root of the tree: an absolute path without links.
     pub root: PathBuf,
+    /// The layout of the tree.
+    pub layout: Layout,
     /// Whether the user has named the root. If not, it was found from the current directory.
     pub is_root_named: bool,
     /// Whether the files of settings were ignored.
@@ -71,9 +73,19 @@ option_group! {
 }
 
 impl Subject {
-    /// Returns the layout of the tree.
-    pub fn layout(&self) -> Layout {
-        Layout::at(&self.root, self.suites.test_root.as_deref())
+    /// Returns the files that say how tests run and what is expected of them, apart from the suites' own. Some may not exist.
+    pub fn settings_files(&self) -> Vec<PathBuf> {
+        let mut files = vec![PathBuf::from(SETTINGS_FILE)];
+        files.extend_from_slice(&self.suites.expectations);
+        files.extend_from_slice(&self.suites.skip_list);
+        files.extend(self.suites.host.iter().map(PathBuf::from));
+        files.iter().map(|file| self.root.join(file)).collect()
+    }
+
+    /// Returns the absolute path of the engine that the settings name, unless that is the built-in shell.
+    pub fn engine(&self) -> Option<PathBuf> {
+        let shell = self.builds.shell.as_ref()?;
+        (shell != BUILTIN).then(|| self.root.join(shell))
     }
 
     /// Returns the options that decide which settings are read and where, apart from the root. The tree's settings cannot

@@ -74,7 +74,7 @@ pub(super) fn report_context(
         "shell"
     };
     let mut project = None;
-    if subject.layout() == Layout::Plain && !is_test262(&subject.root) {
+    if subject.layout == Layout::Plain && !is_test262(&subject.root) {
         project = Some(
             subject
                 .root

@@ -90,9 +90,9 @@ pub fn coverage_dir(named: &Path) -> Result<PathBuf, PreparationError> {
 /// No file can be written there.
 pub fn temp_dir(
     invocation: &Invocation,
+    layout: Layout,
     root: &ReadRoot,
 ) -> Result<Option<PathBuf>, PreparationError> {
-    let layout = Layout::at(root, None);
     let path = match &invocation.temp_dir {
         Some(named) => named.clone(),
         None if layout == Layout::Node => short_temp_dir(),

@@ -8,11 +8,11 @@ use flotilla_judge::{Masks, identify};
 use flotilla_messages::{EventKind, Outcome, Output, StopReason, TestReport};
 use flotilla_os::ReadRoot;
 use flotilla_report::record::{RecordStore, RunRef};
-use flotilla_run::request::{BUILTIN, Order, Outputs, Policy, Selection};
+use flotilla_run::request::{Order, Outputs, Policy, Selection};
 use flotilla_run::tree::engines::fixed_engines;
 use flotilla_run::tree::left_out;
 use flotilla_run::{Intent, Request, RunContext, Stop, history};
-use flotilla_suites::{Filter, FlakyTests, Repeats, SETTINGS_FILE, SelectOptions};
+use flotilla_suites::{Filter, FlakyTests, Repeats, SelectOptions};
 
 use super::error::BisectError;
 use super::pinned::TestFiles;
@@ -111,15 +111,6 @@ impl<'a> Tester<'a> {
         let history_file = history::place(&plan.products.descriptions(), request);
         self.store = history_file.as_deref().map(RecordStore::beside);
 
-        let mut settings = vec![PathBuf::from(SETTINGS_FILE)];
-        settings.extend_from_slice(&subject.suites.expectations);
-        settings.extend_from_slice(&subject.suites.skip_list);
-        settings.extend(subject.suites.host.iter().map(PathBuf::from));
-        let shell = subject
-            .builds
-            .shell
-            .as_ref()
-            .filter(|shell| *shell != BUILTIN);
         let entries = plan.cases.entries();
         Ok(TestFiles {
             root: ReadRoot::clone(&plan.root),
@@ -127,11 +118,8 @@ impl<'a> Tester<'a> {
                 .filter_map(|entry| plan.cases.case(entry.id).ok())
                 .collect(),
             sources: plan.products.test_sources(),
-            settings: settings
-                .iter()
-                .map(|file| subject.root.join(file))
-                .collect(),
-            shell: shell.map(|shell| subject.root.join(shell)),
+            settings: subject.settings_files(),
+            shell: subject.engine(),
         })
     }
 
