@@ -219,6 +219,37 @@ fn a_renamed_node_gets_its_shipped_host() {
 }
 
 #[test]
+fn a_shell_that_needs_a_subcommand_or_lacks_closures_is_probed() {
+    let scripts = [
+        r#"[ "$1" = run ] || exit 2; shift; exec $JS "$@""#,
+        r#"grep -qs 'function (global)' "$1" && exit 1; exec $JS "$@""#,
+    ];
+    for script in scripts {
+        let tree = with_shell(checkout(), script);
+        says(
+            &run_negative(&tree, &[], "noStrict", "TypeError", "null.x;"),
+            0,
+            &["1 passed"],
+        );
+    }
+}
+
+#[test]
+fn init_names_each_program_that_it_tries_and_keeps_its_arguments() {
+    let tree = with_shell(
+        Fixture::empty(),
+        r#"[ "$1" = script ] || exit 2; shift; exec $JS "$@""#,
+    );
+    says(
+        &tree.subcommand(&["init", "--shell=./myjs"]),
+        5,
+        &["--extra-flags"],
+    );
+    let ran = tree.subcommand(&["init", "--extra-flags=script"]);
+    says(&ran, 0, &["Trying myjs", r#"extra-flags = ["script"]"#]);
+}
+
+#[test]
 fn shipped_hosts_are_listed_printed_and_extended_with_flags_for_features() {
     let tree = checkout();
     says(&tree.subcommand(&["host"]), 0, &["deno ", "engine262 "]);

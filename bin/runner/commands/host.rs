@@ -134,11 +134,15 @@ impl EngineArgs {
 }
 
 /// Probes a shell, and returns its host file.
-pub fn host_file(shell: String, environment: &Environment) -> Result<String, CommandError> {
+pub fn host_file(
+    shell: String,
+    extra_flags: &[String],
+    environment: &Environment,
+) -> Result<String, CommandError> {
     let engine = EngineArgs {
         program: Some(shell),
         shell: None,
-        extra_flags: Vec::new(),
+        extra_flags: extra_flags.into(),
     };
     Ok(ShellProbe::host_file(engine.options(None, environment)?)?)
 }

@@ -59,6 +59,10 @@ pub(crate) struct InitCommand {
     #[arg(long, value_name = "PATH")]
     shell: Option<PathBuf>,
 
+    /// Arguments that the engine needs before the file. The subcommands run and exec are found without this.
+    #[arg(long, value_name = "FLAGS", allow_hyphen_values = true)]
+    extra_flags: Vec<String>,
+
     #[command(flatten)]
     sandbox: SandboxArgs,
 }
@@ -70,7 +74,9 @@ pub fn command() -> Command {
 
 /// Runs the command. Returns the exit code.
 pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode, CommandError> {
-    let InitCommand { shell, .. } = from_matches(matches);
+    let InitCommand {
+        shell, extra_flags, ..
+    } = from_matches(matches);
     let root = std::env::current_dir()?;
     let guide = flotilla_suites::guide(&root);
     if let Some(guide) = guide
@@ -79,6 +85,7 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
         return Err(CommandError::NoProject(guide));
     }
     let mut project = Project::survey(&root);
+    project.extra_flags = extra_flags;
     project.has_suites = guide.is_some();
     if Path::new(SETTINGS_FILE).symlink_metadata().is_ok() {
         return Err(CommandError::Exists(SETTINGS_FILE.into()));
@@ -166,6 +173,8 @@ struct Project {
     wpt: Option<PathBuf>,
     /// The programs that may be the engine, the likeliest first.
     shells: Vec<PathBuf>,
+    /// The arguments that the engine needs.
+    extra_flags: Vec<String>,
     gtest: Vec<PathBuf>,
     /// Further GoogleTest binaries with the names of these. They may be other builds of the same programs.
     namesakes: Vec<PathBuf>,
@@ -240,17 +249,18 @@ impl Project {
         if !self.needs_host() || !is_there {
             return Ok(None);
         }
-        host_file(shell.display().to_string(), environment).map(Some)
+        host_file(shell.display().to_string(), &self.extra_flags, environment).map(Some)
     }
 
     /// Drops programs from `shells` until the first one runs JavaScript, and returns its host file.
     fn find_engine(&mut self, environment: &Environment) -> Result<Option<String>, CommandError> {
         while let Some(shell) = self.shells.first() {
             let path = Path::new(".").join(shell).display().to_string();
-            match host_file(path, environment) {
+            let shell = untrusted_text(shell.as_os_str().as_encoded_bytes(), LONG);
+            print(&format!("Trying {shell} on small scripts.\n"))?;
+            match host_file(path, &self.extra_flags, environment) {
                 Err(CommandError::Plan(error)) if matches!(&*error, PlanError::Open(open) if open.is_no_engine()) =>
                 {
-                    let shell = untrusted_text(shell.as_os_str().as_encoded_bytes(), LONG);
                     print(&format!(
                         "{shell} does not run a file of JavaScript, so it is not the engine.\n"
                     ))?;
@@ -360,6 +370,12 @@ impl Project {
             Some(shell) => add(engine, format!("shell = {}", quoted(shell))),
             None if self.needs_host() => add(engine, "# shell = \"build/myjs\"".into()),
             None => {}
+        }
+        if !self.extra_flags.is_empty() {
+            add(
+                "The engine's arguments.",
+                format!("extra-flags = {}", Value::from(self.extra_flags.clone())),
+            );
         }
         if self.has_host {
             add(

@@ -36,8 +36,14 @@ const MAX_OUTPUT: usize = 1 << 20;
 /// The file that the shell gets, in the stand-in for a checkout.
 const COMPILED: &str = "test/compiled.js";
 
-/// The prelude of all drafts.
-const PRELUDE: &str = include_str!("../../../conf/hosts/probed.js");
+/// The preludes of drafts. The last two are for young engines that lack closures, with and without a working `print`.
+const PRELUDES: [&str; 3] = [
+    include_str!("../../../conf/hosts/probed.js"),
+    "var $262 = {};\n",
+    "var $262 = {};\nfunction print(text) { console.log(text); }\n",
+];
+/// The words that may have to come before the file, as in `tjs run FILE`.
+const SUBCOMMANDS: [Option<&str>; 3] = [None, Some("run"), Some("exec")];
 /// Patterns for uncaught errors, the strictest first: the name begins a line, follows the word "uncaught", or stands
 /// anywhere before a colon. Some shells do not name a SyntaxError.
 const ERROR_PATTERNS: [&str; 3] = [
@@ -120,6 +126,10 @@ enum Finding {
 /// A host for a shell that runs one file.
 #[derive(Clone, Debug, Default)]
 struct Draft {
+    /// The word before all other arguments, if the shell needs one.
+    subcommand: Option<&'static str>,
+    /// The script that comes before each test.
+    prelude: &'static str,
     /// The pattern for uncaught errors, without flags.
     error: String,
     /// Whether the shell aborts after an uncaught error.
@@ -177,12 +187,16 @@ impl Draft {
                 None => "# The probe found neither, so tests that expect an error at run time are skipped.".to_owned(),
             },
             abort = if self.aborts { "fail" } else { "crash" },
-            prelude = PRELUDE,
+            prelude = self.prelude,
             module = self.module.as_deref().unwrap_or(
                 "# The probe found no way. If the shell has one, write it down like this:\n\
                  # [module]\n# args = [\"%{compiled}\", \"--module\", \"%{test}\"]\n# file = \"%{prelude}%{harness}\"\n"
             ),
         );
+        if let Some(word) = self.subcommand {
+            text.push_str("\n[wpt]\nargs = [\"%{compiled}\"]\n");
+            text = text.replace("args = [", &format!("args = [\"{word}\", "));
+        }
         let mut leave_out = |keys: String, reason: &str| {
             text.push_str(&format!("\n[[left-out]]\n{keys}\nreason = \"{reason}\"\n"));
         };
@@ -352,12 +366,7 @@ impl ShellProbe {
             return Ok(finding);
         }
         let signs = Host::signs();
-        let mut draft = Draft {
-            error: ERROR_PATTERNS[0].into(),
-            error_type: Some(ERROR_TYPES[0]),
-            facts: self.survey(&signs)?,
-            ..Draft::default()
-        };
+        let mut draft = self.first_draft(&signs)?;
         for (kind, _) in signs.iter().filter(|(kind, _)| draft.has(kind)) {
             // A program that embeds an engine looks like its shell, but has other options.
             if let Some(finding) = self.try_shipped(kind)? {
@@ -372,6 +381,33 @@ impl ShellProbe {
             self.find_modules(&mut draft)?;
         }
         Ok(Finding::Drafted(draft))
+    }
+
+    /// Returns a draft for the first way in which the shell runs a script, or else the error of the usual way.
+    fn first_draft(&self, signs: &[(&str, String)]) -> Result<Draft, HostError> {
+        let mut errors = Vec::new();
+        for subcommand in SUBCOMMANDS {
+            for prelude in PRELUDES {
+                let draft = Draft {
+                    subcommand,
+                    prelude,
+                    error: ERROR_PATTERNS[0].into(),
+                    error_type: Some(ERROR_TYPES[0]),
+                    ..Draft::default()
+                };
+                match self.survey(&draft, signs) {
+                    Ok(facts) => return Ok(Draft { facts, ..draft }),
+                    Err(
+                        error @ HostError::Probe {
+                            source: ProbeError::Fails(..) | ProbeError::Silent(_),
+                            ..
+                        },
+                    ) => errors.push(error),
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+        Err(errors.swap_remove(0))
     }
 
     /// Returns a shipped host, if it fits the shell.
@@ -390,7 +426,7 @@ impl ShellProbe {
     }
 
     /// Asks the shell what it has. Returns the names of the facts that hold, among them those of `signs`.
-    fn survey(&self, signs: &[(&str, String)]) -> Result<Vec<String>, HostError> {
+    fn survey(&self, draft: &Draft, signs: &[(&str, String)]) -> Result<Vec<String>, HostError> {
         const MARK: &str = "Flotilla:Has:";
         let mut facts = signs.to_vec();
         facts.extend(
@@ -402,15 +438,17 @@ impl ShellProbe {
             ("cannot-block", CANNOT_BLOCK.into()),
             ("end", "true".into()),
         ]);
-        let mut script = PRELUDE.to_owned();
+        let mut script = draft.prelude.to_owned();
         for (name, holds) in &facts {
             script.push_str(&format!(
                 "try {{ if ({holds}) print('{MARK}{name}'); }} catch (error) {{}}\n"
             ));
         }
 
+        let mut args = Vec::from_iter(draft.subcommand.map(|word| Arg::Text(word.into())));
+        args.push(Arg::Compiled);
         let output = self.run(
-            &[Arg::Compiled],
+            &args,
             Assembled {
                 file: script.into(),
                 harness: None,
