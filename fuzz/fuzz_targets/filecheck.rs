@@ -1,10 +1,10 @@
-//! Feeds any CHECK lines and any output to the judge of the suite filecheck. It does not panic, judges within its
+//! Feeds any CHECK lines and any output to the judge of the suite filecheck, and to that of custom suites. Each does not panic, judges within its
 //! budget of work and gives a reason for each failure; CHECK lines made from the lines of the output in order pass.
 
 #![no_main]
 
 use flotilla_judge::judge;
-use flotilla_messages::{Captured, Judge, Outcome, Output};
+use flotilla_messages::{Captured, Checks, Compare, CompareBy, Judge, Outcome, Output, Stream};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|input: (&[u8], &[u8])| {
@@ -12,6 +12,9 @@ fuzz_target!(|input: (&[u8], &[u8])| {
     let output = Output { stdout: Captured::whole(stdout), ..Output::default() };
     for test in [test, &[b"CHECK: ", test].concat(), &[b"CHECK: {{", test, b"}}"].concat()] {
         let judgement = judge(&Judge::FileCheck { fails: None, with_stderr: false }, &output, Some(test));
+        assert_eq!(judgement.outcome == Outcome::Pass, judgement.why.is_none());
+        let compare = Some(Compare { stream: Stream::Stdout, by: CompareBy::FileCheck });
+        let judgement = judge(&Judge::Checks(Checks { compare, ..Checks::default() }), &output, Some(test));
         assert_eq!(judgement.outcome == Outcome::Pass, judgement.why.is_none());
     }
     // A line may contain anything except CHECK and the characters that only Python treats as whitespace.

@@ -1,17 +1,21 @@
-//! Feeds any output to the judge of subtests. It does not panic and gives a reason for each failure. Whatever a test prints
+//! Feeds any output to the judges of subtests. They do not panic, and give a reason for each failure. Whatever a test prints
 //! before a failing subtest, the file fails, unless the test has guessed the mark.
 
 #![no_main]
 
 use flotilla_judge::judge;
-use flotilla_messages::{Captured, Judge, Outcome, Output};
+use flotilla_messages::{Captured, Checks, Judge, Outcome, Output, SubtestExpectation, Tap};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|printed: &[u8]| {
     let judged = |parts: &[&[u8]]| {
         let output = Output { stdout: Captured::whole(parts.concat()), ..Output::default() };
-        judge(&Judge::Subtests { rules: Vec::new(), process: vec![Outcome::Pass] }, &output, None)
+        judge(&Judge::Subtests(SubtestExpectation::default()), &output, None)
     };
+    let tap = Judge::Checks(Checks { tap: Some(Tap { root: "/".into(), ..Tap::default() }), ..Checks::default() });
+    let output = Output { stdout: Captured::whole([printed, b"\nnot ok\n"].concat()), ..Output::default() };
+    assert_eq!(judge(&tap, &output, None).outcome, Outcome::Fail);
+
     let begin = b"Flotilla:Subtests:@\n";
     let judgement = judged(&[begin, printed]);
     assert_eq!(judgement.outcome == Outcome::Pass, judgement.why.is_none());

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::outcome::Outcome;
-use crate::subtests::SubtestRule;
+use crate::subtests::SubtestExpectation;
 
 /// How a test's output is judged (V8 9.2 to 13.8 `outproc/*.py`).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -91,13 +91,7 @@ pub enum Judge {
         marks_end: bool,
     },
     /// The Web Platform Tests: each subtest, and the harness, must end as these rules say, or else pass.
-    Subtests {
-        /// The rules. Of those that match, the last name counts, or else the last pattern.
-        rules: Vec<SubtestRule>,
-        /// The outcomes that are expected of the process. If it crashes or times out as expected, a surprise among the
-        /// subtests that ended before makes the outcome FAIL.
-        process: Vec<Outcome>,
-    },
+    Subtests(SubtestExpectation),
     /// Node's tests.
     Node(NodeJudge),
     /// Predictable builds: three runs must print the same hash of their allocations. The executor repeats the test as
@@ -114,8 +108,17 @@ impl Judge {
         match self {
             Self::Checks(checks) => checks.crashes,
             Self::Test262 { uncaught, .. } if uncaught.aborts => CrashRule::AbortFails,
-            Self::Test262 { .. } | Self::Subtests { .. } => CrashRule::Strict,
+            Self::Test262 { .. } | Self::Subtests(_) => CrashRule::Strict,
             _ => CrashRule::V8,
+        }
+    }
+
+    /// Returns what is expected of the subtests, if the test has any.
+    pub fn subtests(&self) -> Option<&SubtestExpectation> {
+        match self {
+            Self::Subtests(expected) => Some(expected),
+            Self::Checks(checks) => checks.tap.as_ref().map(|tap| &tap.expected),
+            _ => None,
         }
     }
 
@@ -124,7 +127,7 @@ impl Judge {
         match self {
             // Standard error follows standard output.
             Self::Node(node) => node.template.is_some(),
-            Self::Checks(checks) => checks.compares_whole_text(),
+            Self::Checks(checks) => checks.compares_whole_text() || !checks.alternatives.is_empty(),
             _ => false,
         }
     }
@@ -195,6 +198,21 @@ pub struct Checks {
     /// The name of the test that GoogleTest must report as passed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub google_test: Option<String>,
+    /// Set if standard output is TAP, whose test points are subtests.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tap: Option<Tap>,
+    /// Further sets of checks. If these checks fail, the test still passes if it meets one of those.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub alternatives: Vec<Self>,
+}
+
+/// How a test that prints TAP is judged.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tap {
+    /// What is expected of the subtests.
+    pub expected: SubtestExpectation,
+    /// The root with a separator at its end. It is removed from names, so that they are the same in every checkout.
+    pub root: String,
 }
 
 impl Checks {
@@ -214,6 +232,8 @@ pub enum ExitRule {
     Failure,
     /// By an abort, as a failed assertion of C causes.
     Abort,
+    /// By any signal or exception.
+    Crash,
     /// In any way.
     Any,
 }
@@ -290,9 +310,10 @@ pub struct Compare {
 }
 
 /// How a stream is compared with an expected text.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CompareBy {
     /// Whitespace at the ends of lines, the kind of line ending, and empty lines at the end are ignored.
+    #[default]
     Lines,
     /// Each byte counts.
     Bytes,
@@ -300,13 +321,15 @@ pub enum CompareBy {
     FileCheck,
 }
 
-/// The expected texts of a test that has no file for them. They are compared [by lines](CompareBy::Lines).
+/// The expected texts of a test that has no file for them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InlineOutput {
     /// The text of standard output; `None` if any will do.
     pub stdout: Option<String>,
     /// The text of standard error; `None` if any will do.
     pub stderr: Option<String>,
+    /// How they are compared.
+    pub by: CompareBy,
 }
 
 impl InlineOutput {

@@ -75,7 +75,7 @@ pub use fingerprint::Fingerprint;
 pub use hash::history_key;
 pub use judge::{
     Checks, Compare, CompareBy, CrashRule, ExitRule, InlineOutput, Judge, Judgement, Negative,
-    NodeJudge, NodeTemplate, Patterns, Phase, Replacement, SkipRule, Stream, TemplateRules,
+    NodeJudge, NodeTemplate, Patterns, Phase, Replacement, SkipRule, Stream, Tap, TemplateRules,
     Uncaught,
 };
 pub use listing::{
@@ -96,7 +96,7 @@ pub use run::{
     Summary,
 };
 pub use ssh_host::SshHost;
-pub use subtests::{Subtest, SubtestRule, SubtestStatus, Subtests};
+pub use subtests::{Subtest, SubtestExpectation, SubtestRule, SubtestStatus, Subtests};
 pub use system::System;
 pub use untrusted::{untrusted_lines, untrusted_text, with_bytes_shown};
 

@@ -1,4 +1,4 @@
-//! Results below a test: one file of the Web Platform Tests has many subtests.
+//! Results below a test: one file of the Web Platform Tests has many subtests, and so has a test that prints TAP.
 //!
 //! The file stays the unit that is scheduled, and it passes if each subtest ends as a [`SubtestRule`] says, or else
 //! passes. The harness counts as one more subtest, which has no name.
@@ -11,7 +11,7 @@ use crate::Verdict;
 use crate::name::quote;
 use crate::outcome::Outcome;
 
-/// How a subtest or the harness has ended. The words are those of testharness.js, apart from the last two.
+/// How a subtest or the harness has ended. The words are those of testharness.js, apart from the last three.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum SubtestStatus {
     /// The subtest has passed, or the harness has completed without an error.
@@ -30,11 +30,13 @@ pub enum SubtestStatus {
     Incomplete,
     /// The process has ended without the result of any subtest.
     Empty,
+    /// TAP: the subtest was skipped, or has failed and is marked TODO. This is always as expected.
+    Skip,
 }
 
 impl SubtestStatus {
     /// Each status with its word in lists and reports.
-    pub const WORDS: [(Self, &str); 8] = [
+    pub const WORDS: [(Self, &str); 9] = [
         (Self::Pass, "PASS"),
         (Self::Fail, "FAIL"),
         (Self::Timeout, "TIMEOUT"),
@@ -43,6 +45,7 @@ impl SubtestStatus {
         (Self::Error, "ERROR"),
         (Self::Incomplete, "INCOMPLETE"),
         (Self::Empty, "EMPTY"),
+        (Self::Skip, "SKIP"),
     ];
 
     /// Returns the status of a word, in any case.
@@ -50,6 +53,11 @@ impl SubtestStatus {
         let mut words = Self::WORDS.iter();
         let (status, _) = words.find(|(_, own)| own.eq_ignore_ascii_case(word))?;
         Some(*status)
+    }
+
+    /// Whether a subtest with this status needs a line in a list of known failures.
+    pub fn is_failure(self) -> bool {
+        !matches!(self, Self::Pass | Self::Skip)
     }
 
     /// Returns its word, such as `NOTRUN`.
@@ -91,6 +99,16 @@ pub struct Subtest {
 }
 
 impl Subtest {
+    /// Creates a result that counts as expected until it is compared with the rules.
+    pub fn new(name: Option<String>, status: SubtestStatus, message: String) -> Self {
+        Self {
+            name,
+            status,
+            message,
+            as_expected: true,
+        }
+    }
+
     /// Returns the name as lists have it: in quotes, or [`HARNESS_WORD`].
     pub fn label(&self) -> String {
         self.name.as_deref().map_or(HARNESS_WORD.into(), quote)
@@ -100,6 +118,7 @@ impl Subtest {
     pub fn verdict(&self) -> Verdict {
         let outcome = match self.status {
             SubtestStatus::Pass => Outcome::Pass,
+            SubtestStatus::Skip => Outcome::Skip,
             _ => Outcome::Fail,
         };
         Verdict {
@@ -151,6 +170,16 @@ impl Subtests {
         let sizes = sizes.chain(self.missing.iter().map(String::len));
         sizes.map(|size| size + AROUND).sum()
     }
+}
+
+/// What is expected of a test with subtests.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SubtestExpectation {
+    /// The rules. Of those that match, the last name counts, or else the last pattern.
+    pub rules: Vec<SubtestRule>,
+    /// The outcomes that are expected of the process. If it crashes or times out as expected, an unexpected result among
+    /// the subtests that ended before makes the outcome FAIL.
+    pub process: Vec<Outcome>,
 }
 
 /// What a list expects of some subtests of a file.

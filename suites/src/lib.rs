@@ -44,7 +44,7 @@ mod wpt;
 pub use custom::is_google_test;
 pub use files::select::Unmatched;
 pub use kind::OwnTest;
-pub use kind::{Bound, Conventions, Layout, Missing, Scoring};
+pub use kind::{Bound, Conventions, DEFAULT as DEFAULT_VARIANT, Layout, Missing, Scoring};
 pub use kit::cause::Cause;
 pub use kit::error::{EngineError, HostError, OpenError, OwnRunnerError, ProbeError, ReadError};
 pub use kit::option_groups::{

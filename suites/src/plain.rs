@@ -1,6 +1,6 @@
 //! The layout of a plain project, which is neither a checkout of V8 nor one of Node.js.
 //!
-//! It has one variant, no groups and no flags of its own. Its build is only what `--arch` and `--mode` say about it.
+//! It has no variants but those of `[variant-flags]`, no groups and no flags of its own. Its build is only what `--arch` and `--mode` say about it.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -47,7 +47,7 @@ pub fn facts(options: Options, dir: Option<PathBuf>) -> Result<RunFacts, OpenErr
     }
     let build = build(&options, options.arch.as_deref(), options.mode.as_deref())?;
     let rules = TreeRules::new(Layout::Plain, SHELL, TIMEOUT);
-    RunFacts::new(options, rules, Build { dir, ..build })
+    RunFacts::new(options, rules, Build { dir, ..build })?.with_variant_flags()
 }
 
 /// Returns a build of which only the architecture and the mode are known. By default, it is a release for this machine.

@@ -228,3 +228,46 @@ fn settings_that_would_check_less_than_they_say_are_refused_with_their_line() {
         );
     }
 }
+
+#[test]
+fn an_update_keeps_a_file_that_was_edited_during_the_run() {
+    // `b` edits the file of the test before it, or of the one after it.
+    for (edit, edited) in [
+        ("echo edited >test/s/a.out", "a"),
+        ("echo edited >test/s/c.out", "c"),
+        ("echo edited >test/s/new.out", "new"),
+    ] {
+        let tree = Fixture::empty();
+        let suite = "kind = 'files'\nfiles = '*.sh'\ncommand = 'sh {file}'";
+        tree.file(
+            "test/s/suite.toml",
+            format!("{suite}\njudge.expected = '{{dir}}/{{name}}.out'"),
+        );
+        for name in ["a", "c", "new"] {
+            tree.file(&format!("test/s/{name}.sh"), "echo new");
+        }
+        tree.file("test/s/a.out", "old");
+        tree.file("test/s/c.out", "old");
+        tree.file("test/s/b.sh", edit);
+        let ran = tree.run(&["--update", "-j1", "--order=listed"]);
+        says(&ran, 1, &["Not updated: ", "3 expected files changed"]);
+        let kept = std::fs::read_to_string(tree.path(&format!("test/s/{edited}.out")));
+        assert_eq!(kept.unwrap(), "edited\n");
+    }
+}
+
+#[test]
+fn an_exact_comparison_applies_to_comments() {
+    for (compare, code) in [("lines", 0), ("exact", 1)] {
+        let tree = Fixture::empty();
+        let suite = "kind = 'files'\nfiles = '*.sh'\ncommand = 'sh {file}'";
+        let comment = "comment = [{ pattern = '# prints (.*)', stdout = '$1' }]";
+        tree.file(
+            "test/s/suite.toml",
+            format!("{suite}\n[judge]\ncompare = '{compare}'\n{comment}"),
+        );
+        tree.file("test/s/right.sh", "echo 1 # prints 1");
+        tree.file("test/s/space.sh", "echo '1 ' # prints 1");
+        says(&tree.run(&[]), code, &[&format!("{} passed", 2 - code)]);
+    }
+}

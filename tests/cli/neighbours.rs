@@ -106,6 +106,49 @@ fn test262_gets_the_flags_of_a_variant_of_v8() {
 }
 
 #[test]
+fn a_project_defines_variants_for_its_suites() {
+    let tree = Fixture::empty();
+    add_suites(&tree);
+    let suite = "kind = 'files'\nfiles = '*.js'\nvariants = true\n[[expect]]\ntests = 'a'\nwhen = 'variant == ion'";
+    tree.file("test/jit/suite.toml", suite);
+    tree.file("test/jit/a.js", "");
+    let settings = "test262 = '262'\nwpt = 'web'\n[variant-flags]\n";
+    tree.file("runner.toml", format!("{settings}ion = ['--ion-eager']"));
+    let list = |variants| tree.subcommand(&["list", "--json", "--variants", variants]);
+    assert!(!list("default").stdout().contains("--ion-eager"));
+
+    let ran = list("ion");
+    says(&ran, 0, &["the suite own runs only in the variant default"]);
+    let mut suites = Vec::new();
+    for line in ran
+        .stdout()
+        .lines()
+        .filter(|line| line.contains(r#""skipped":false"#))
+    {
+        let test: Value = serde_json::from_str(line).unwrap();
+        assert!(test["argv"].to_string().contains("--ion-eager"), "{test}");
+        assert!(test["suite"] != "jit" || test["expected"][0] == "FAIL");
+        suites.push(test["suite"].as_str().unwrap().to_owned());
+    }
+    suites.sort();
+    suites.dedup();
+    assert_eq!(suites, ["jit", "test262", "wpt"]);
+    says(
+        &list("exhaustive"),
+        0,
+        &[r#""variant":"ion""#, r#""variant":"default""#],
+    );
+
+    for (table, message) in [
+        ("default = ['-x']", "is built in"),
+        ("'a,b' = []", "the name of a variant"),
+    ] {
+        tree.file("runner.toml", format!("{settings}{table}"));
+        says(&list("default"), 2, &["[variant-flags]", message]);
+    }
+}
+
+#[test]
 fn an_option_replaces_a_checkouts_own_suite_and_says_so() {
     let tree = Fixture::new();
     add_suites(&tree);

@@ -148,7 +148,7 @@ impl Planner {
     }
 
     fn step(&self, case: &TestCase) -> Step {
-        let mut env = self.env(&case.env, &case.unset_env);
+        let mut env = self.env(&case.env_at(&self.tree), &case.unset_env);
         if self.identifies_attempts {
             env.extend(case.identifying_env(0));
         }

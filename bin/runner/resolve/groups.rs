@@ -118,7 +118,7 @@ impl Given<'_> {
                 variants: self.variants(layout),
                 slow_tests: quick.or(settings.select.slow_tests),
                 pass_fail_tests: quick.or(settings.select.pass_fail_tests),
-                ..settings.select
+                ..settings.select.clone()
             },
             recalled: None,
         }

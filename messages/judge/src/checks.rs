@@ -6,7 +6,7 @@ use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::{Captured, Checks, Exit, ExitRule, Output, Patterns, Stream};
 use regex::Regex;
 
-use crate::crash::is_abort;
+use crate::crash::{is_abort, is_violent};
 use crate::printed::{Printed, TooLong};
 use crate::regexes::{Anchors, RegexCache};
 use crate::search::First;
@@ -90,7 +90,10 @@ pub(super) fn failure(
     checks: &Checks,
     regexes: &RegexCache,
 ) -> Result<Option<String>, TooLong> {
-    if let Some(why) = exit_failure(output.exit, checks.exit) {
+    // With TAP, the right exit code depends on the subtests.
+    if checks.tap.is_none()
+        && let Some(why) = exit_failure(output.exit, checks.exit)
+    {
         return Ok(Some(why));
     }
     if output.exit.success()
@@ -122,13 +125,15 @@ pub(super) fn failure(
     }
 }
 
-fn exit_failure(exit: Exit, rule: ExitRule) -> Option<String> {
+pub(super) fn exit_failure(exit: Exit, rule: ExitRule) -> Option<String> {
     match rule {
         ExitRule::Any => None,
         ExitRule::Failure if !exit.success() => None,
         ExitRule::Failure => Some(format!("ended with {exit}, expected a failure")),
         ExitRule::Abort if is_abort(exit) => None,
         ExitRule::Abort => Some(format!("ended with {exit}, expected an abort")),
+        ExitRule::Crash if is_violent(exit) => None,
+        ExitRule::Crash => Some(format!("ended with {exit}, expected a crash")),
         ExitRule::Code(code) if exit == Exit::Code(code) => None,
         ExitRule::Code(0) => Some(format!("ended with {exit}")),
         ExitRule::Code(code) => Some(format!("ended with {exit}, expected exit code {code}")),
@@ -512,6 +517,8 @@ mod tests {
             skip: skip.clone(),
             leaks_fail: false,
             google_test: None,
+            tap: None,
+            alternatives: Vec::new(),
             is_known_failure: false,
         };
         let mut output = Output::for_tests(stdout, Exit::Code(code));

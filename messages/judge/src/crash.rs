@@ -65,14 +65,15 @@ pub(super) fn is_crash(judge: &Judge, output: &Output, streams: [&Printed<'_>; 2
     };
     let rule = judge.crash_rule();
     if rule == CrashRule::V8 {
-        return output.crashed();
+        return output.crashed() && wanted != ExitRule::Crash;
     }
     let reports = |pattern: &Regex| streams.iter().any(|stream| stream.shows(pattern));
     if reports(&SANITIZER) {
         return true;
     }
     let is_abort = is_abort(output.exit);
-    if is_abort && wanted == ExitRule::Abort {
+    if is_abort && wanted == ExitRule::Abort || is_violent(output.exit) && wanted == ExitRule::Crash
+    {
         return false;
     }
     let is_excused = match (wanted, output.exit) {

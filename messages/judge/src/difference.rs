@@ -373,6 +373,8 @@ mod tests {
             skip: SkipRule::default(),
             leaks_fail: false,
             google_test: None,
+            tap: None,
+            alternatives: Vec::new(),
             is_known_failure: false,
         })
     }
@@ -458,6 +460,8 @@ mod tests {
             skip: SkipRule::default(),
             leaks_fail: false,
             google_test: None,
+            tap: None,
+            alternatives: Vec::new(),
             is_known_failure: false,
         };
         assert_eq!(diff(&Judge::Checks(alone), "a", "b"), None);

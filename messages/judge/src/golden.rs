@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use flotilla_messages::{Captured, Checks, CompareBy, Replacement, Stream};
+use flotilla_messages::{Checks, CompareBy, Replacement, Stream};
 use regex::bytes::{Regex, RegexBuilder};
 
 use crate::filecheck;
@@ -38,7 +38,7 @@ impl<'a> Golden<'a> {
     pub(super) fn new(checks: &'a Checks, file: &'a [u8], stream: Stream) -> Option<Self> {
         let (text, by) = match checks.compare {
             Some(compare) if compare.stream == stream => (file, compare.by),
-            _ => (checks.inline.of(stream)?.as_bytes(), CompareBy::Lines),
+            _ => (checks.inline.of(stream)?.as_bytes(), checks.inline.by),
         };
         Some(Self { text, by, stream })
     }
@@ -71,7 +71,7 @@ impl<'a> Golden<'a> {
             Err(error) => return Ok(Some(error.to_string())),
         };
         if self.by == CompareBy::FileCheck {
-            return Ok(filecheck::failure(&Captured::whole(actual), self.text));
+            return Ok(filecheck::llvm::failure(&actual, self.text));
         }
         self.reader().judge(&actual)
     }

@@ -42,6 +42,14 @@ pub enum Program {
 }
 
 impl Program {
+    /// Returns the program's path; the built-in shell has none.
+    pub fn into_path(self) -> Option<Arg> {
+        match self {
+            Self::Shell(path) => Some(path),
+            Self::Builtin => None,
+        }
+    }
+
     /// The words that start it on a machine with this root, whose built-in shell has this command.
     fn words(&self, root: &Path, builtin: &[OsString]) -> Vec<OsString> {
         match self {
@@ -244,6 +252,12 @@ impl TestCase {
         argv
     }
 
+    /// The test's environment variables on a machine with this root.
+    pub fn env_at(&self, root: &Path) -> BTreeMap<String, String> {
+        let resolved = |(name, value): (&String, &String)| (name.clone(), with_root(value, root));
+        self.env.iter().map(resolved).collect()
+    }
+
     /// The arguments of the test, and those of its warm engine.
     pub fn all_args(&self) -> impl Iterator<Item = &Arg> {
         self.args
@@ -411,7 +425,7 @@ pub fn normalize(path: &Path) -> PathBuf {
 /// One argument. Paths stay relative until the machine that runs the test prepends its root.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Arg {
-    /// Passed unchanged.
+    /// Passed unchanged, except that [`ROOT`] is replaced.
     Text(String),
     /// A path below the root, `/` between components.
     Path(String),
@@ -430,6 +444,8 @@ pub enum Arg {
     Harness,
 }
 
+/// Placeholder for the root in arguments and in the values of environment variables, which may contain any number of paths.
+pub const ROOT: &str = "%{root}";
 /// Placeholder for the path of the file generated for a test, as long as that is not known.
 pub const COMPILED: &str = "%{compiled}";
 /// Placeholder for the path of the harness file that is read before it.
@@ -449,6 +465,7 @@ impl Arg {
     /// The argument as it is passed to the process on a machine whose root is `root`.
     pub fn resolve(&self, root: &Path) -> OsString {
         match self {
+            Self::Text(text) if text.contains(ROOT) => with_root(text, root).into(),
             Self::Text(text) => text.into(),
             Self::Path(path) => System::join(root, path).into_os_string(),
             Self::Embedded {
@@ -489,6 +506,10 @@ impl Arg {
     }
 }
 
+fn with_root(text: &str, root: &Path) -> String {
+    text.replace(ROOT, &root.to_string_lossy())
+}
+
 /// Returns a path as it is written after `before`. After a double quote it is in a string of JavaScript, so its backslashes
 /// are doubled (V8 13.8 `test/mjsunit/testcfg.py`).
 fn embedded_path<'a>(before: &str, path: &'a str) -> Cow<'a, str> {
@@ -507,6 +528,9 @@ pub struct ProcessSetup {
     pub input: Option<Arg>,
     /// Whether it runs in an empty directory of its own, instead of the root.
     pub fresh_dir: bool,
+    /// The directory in which it runs, if that is neither the root nor a fresh one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dir: Option<Arg>,
     /// The limit of its address space in bytes (RLIMIT_AS).
     pub address_space: Option<u64>,
     /// Whether it must leave no core file (RLIMIT_CORE).
@@ -524,7 +548,9 @@ pub struct ProcessSetup {
 impl ProcessSetup {
     /// Whether the test's command, pasted into a shell, would lack something that the test needs.
     pub fn needs_runner(&self) -> bool {
-        self.fresh_dir || self.input.is_some() && self.streams != Streams::Terminal
+        self.fresh_dir
+            || self.dir.is_some()
+            || self.input.is_some() && self.streams != Streams::Terminal
     }
 }
 

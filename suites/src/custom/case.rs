@@ -1,24 +1,26 @@
 //! Tests of custom suites with the settings from their source, and their test cases.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_messages::judge::strict_sanitizer_options;
 use flotilla_messages::{
     Arg, Checks, CrashRule, ExitRule, Expectation, InlineOutput, Judge, Outcome, ProcessSetup,
-    Program, Replacement, TestCase,
+    Program, Replacement, Tap, TestCase,
 };
 
-use super::config::CustomKind;
+use super::config::{CustomKind, JudgeConfig};
+use super::directives::CustomDirectives;
 use super::find::{CustomTest, RUN_DISABLED, is_disabled};
 use super::golden::Announced;
 use super::loader::{FILE, is_there};
+use super::records::{Start, path_arg};
 use super::suite::{CustomSuite, TestCommand, TestProgram};
 use super::template::{Hole, SuitePlaces, Template, Values, no_value_message};
 use crate::expectations::Outcomes;
 use crate::kind::{
-    CaseContext, FileError, OwnFlags, PreparedTest, Source, TestError, TestFlags, TestKey,
+    CaseContext, FileError, OwnFlags, PreparedTest, Source, SuiteKind, TestError, TestFlags,
+    TestKey,
 };
 use crate::kit::error::ReadError;
 use crate::syntax::frontmatter;
@@ -30,7 +32,7 @@ struct OfTest<'a> {
     file: Option<&'a Arg>,
     name: &'a str,
     flags: Vec<Arg>,
-    files: &'a [Arg],
+    files: Vec<Arg>,
     seed: i64,
 }
 
@@ -42,7 +44,7 @@ impl Values for OfTest<'_> {
     fn list(&self, hole: Hole) -> Vec<Arg> {
         match hole {
             Hole::Flags => self.flags.clone(),
-            _ => self.files.to_vec(),
+            _ => self.files.clone(),
         }
     }
 
@@ -97,7 +99,7 @@ fn named_input(suite: &CustomSuite, test: &CustomTest) -> Option<Arg> {
         file: test.file.as_ref(),
         name: &test.name,
         flags: Vec::new(),
-        files: &[],
+        files: Vec::new(),
         seed: 0,
     };
     // The placeholders that `stdin` may have always have a value.
@@ -109,76 +111,43 @@ fn named_input(suite: &CustomSuite, test: &CustomTest) -> Option<Arg> {
 pub struct CustomPrepared {
     suite: Arc<CustomSuite>,
     key: TestKey,
-    /// The files that the source's directives name.
-    files: Vec<Arg>,
-    /// Flags from the source's directives.
-    source_flags: Vec<String>,
-    /// Environment variables of the suite and of the source's directives.
-    env: BTreeMap<String, String>,
-    /// The exit code that a directive or a comment expects.
-    exit_code: Option<i32>,
-    /// The output that its comments expect.
-    inline: InlineOutput,
-    /// True if the frontmatter has `negative`: the test must end with an error.
-    negative: bool,
-    /// The type of that error.
-    exception: Option<String>,
+    /// The source, if its directives or a judge may need it.
+    source: Vec<u8>,
+    /// What the source's directives say.
+    directives: CustomDirectives,
 }
 
 impl CustomPrepared {
-    /// Reads the directives and the frontmatter of a test's source, if the suite uses them.
+    /// Reads a test's source and its directives, if the suite uses them.
     ///
     /// # Errors
-    /// A source that cannot be read, an invalid directive, or an invalid frontmatter.
-    pub fn read(
-        suite: &Arc<CustomSuite>,
-        key: TestKey,
-        test: &CustomTest,
-    ) -> Result<Self, TestError> {
+    /// A source that cannot be read, or an invalid directive.
+    pub fn read(suite: &Arc<CustomSuite>, key: TestKey) -> Result<Self, TestError> {
         let config = &suite.config;
+        let test = suite.test(key).ok_or(FileError::NoSuchTest)?;
         let mut prepared = Self {
             suite: Arc::clone(suite),
             key,
-            files: Vec::new(),
-            source_flags: Vec::new(),
-            env: config.env.clone(),
-            exit_code: None,
-            inline: InlineOutput::default(),
-            negative: false,
-            exception: None,
+            source: Vec::new(),
+            directives: CustomDirectives::default(),
         };
         let Source::File(path) = &test.source else {
             return Ok(prepared);
         };
         let root = &suite.places.root;
         let cannot = ReadError::at(path);
-        if config.directives.is_none() && config.judge.comments.is_empty() && !config.judge.test262
-        {
+        let of_records = test.records.iter().flat_map(|record| &*record.judges);
+        let mut judges = of_records.chain([&config.judge]);
+        if config.directives.is_none() && !judges.any(JudgeConfig::reads_source) {
             // A program that is given a pipe would wait for its deadline. One that cannot open its file would fail, which
             // may be just what is expected.
             root.open(path).map_err(cannot)?;
             return Ok(prepared);
         }
-        let source = root.read(path).map_err(cannot)?;
-        let named = |error: TestError| FileError::Invalid(error, path.clone());
-        let announced = Announced::read(&source, &config.judge.comments)
-            .map_err(|error| named(error.into()))?;
-        prepared.inline = announced.output;
-        prepared.exit_code = announced.exit_code.map(i32::from);
+        prepared.source = root.read(path).map_err(cannot)?;
         if let Some(comment) = &config.directives {
-            let found =
-                super::directives::read(&source, comment).map_err(|error| named(error.into()))?;
-            let arg = |file: &String| suite.test_dir.arg_normalized(suite.places.root(), file);
-            prepared.files = found.files.iter().map(arg).collect();
-            prepared.source_flags = found.flags;
-            prepared.env.extend(found.env);
-            prepared.exit_code = found.exit_code.or(prepared.exit_code);
-        }
-        if config.judge.test262 {
-            let fields = frontmatter::read(&source, Quirks::CUSTOM)
-                .map_err(|error| named(error.sentence().into()))?;
-            prepared.negative = fields.negative.is_some();
-            prepared.exception = fields.negative.and_then(|negative| negative.kind);
+            let found = super::directives::read(&prepared.source, comment);
+            prepared.directives = found.map_err(|error| invalid_source(test, error))?;
         }
         Ok(prepared)
     }
@@ -191,7 +160,7 @@ impl CustomPrepared {
         // In most programs later flags override earlier ones, so the extra flags of the command line come last.
         let mut flags = [
             config.flags.as_slice(),
-            &self.source_flags,
+            &self.directives.flags,
             &context.status_flags,
             &context.variant_flags,
             &context.run.build.extra_flags,
@@ -203,33 +172,18 @@ impl CustomPrepared {
         flags
     }
 
-    /// Returns the command of this test and the replacements in its output, after the suite's `[[override]]` tables.
-    fn overridden(&self) -> (&TestCommand, Vec<Replacement>) {
+    /// Returns the command of this test and further replacements in its output, from the suite's `[[override]]` tables.
+    fn overridden(&self, test: &CustomTest) -> (&TestCommand, Vec<Replacement>) {
         let suite = &*self.suite;
         let mut command = &suite.command;
-        let mut replacements = suite.config.judge.replacements.clone();
+        let mut replacements = Vec::new();
         for (table, own) in suite.config.overrides.iter().zip(&suite.override_commands) {
-            if suite
-                .test(self.key)
-                .is_some_and(|test| suite.is_overridden(test, table))
-            {
+            if suite.is_overridden(test, table) {
                 command = own.as_ref().unwrap_or(command);
                 replacements.extend_from_slice(&table.replacements);
             }
         }
         (command, replacements)
-    }
-
-    /// Returns how the test's process differs from a plain one, if it does.
-    fn process(&self) -> Option<Box<ProcessSetup>> {
-        let process = ProcessSetup {
-            input: self
-                .suite
-                .test(self.key)
-                .and_then(|test| input(&self.suite, test)),
-            ..self.suite.config.process.clone()
-        };
-        (process != ProcessSetup::default()).then(|| Box::new(process))
     }
 
     /// Returns the expectation of the test. Flags are checked for contradictions only in suites whose engine gets the
@@ -241,7 +195,7 @@ impl CustomPrepared {
         }
         let own = [
             config.flags.as_slice(),
-            &self.source_flags,
+            &self.directives.flags,
             &context.status_flags,
         ]
         .concat();
@@ -254,89 +208,183 @@ impl CustomPrepared {
             file: &own,
         }))
     }
+
+    /// Returns the checks of one judge, with what the test's source adds to them.
+    fn checks(
+        &self,
+        test: &CustomTest,
+        judge: &JudgeConfig,
+        expectation: &Expectation,
+    ) -> Result<Checks, TestError> {
+        if judge.reads_source() && test.file.is_none() {
+            return Err("its judge reads its source, but its record has no file".into());
+        }
+        let announced = Announced::read(&self.source, &judge.comments)
+            .map_err(|error| invalid_source(test, error))?;
+        let mut negative = None;
+        if judge.test262 {
+            let fields = frontmatter::read(&self.source, Quirks::CUSTOM);
+            negative = fields
+                .map_err(|error| invalid_source(test, error.sentence()))?
+                .negative;
+        }
+        let exit_code = self
+            .directives
+            .exit_code
+            .or(announced.exit_code.map(i32::from));
+        // A test that must end with an error must also exit with a code other than 0.
+        let exit = match (exit_code, judge.exit) {
+            (Some(code), _) => ExitRule::Code(code),
+            (None, ExitRule::Code(0)) if negative.is_some() => ExitRule::Failure,
+            (None, rule) => rule,
+        };
+        let mut skip = judge.skip.clone();
+        // A test that must end with this exit code has done so.
+        skip.exit_code = skip.exit_code.filter(|code| exit != ExitRule::Code(*code));
+        Ok(Checks {
+            exit,
+            // Known failures among the subtests excuse an exit code too.
+            is_known_failure: expectation.outcomes != [Outcome::Pass] || judge.is_tap,
+            crashes: judge.crashes.unwrap_or(self.suite.run.rules.crashes),
+            compare: judge.expected.as_ref().map(|(_, compare)| *compare),
+            inline: InlineOutput {
+                by: judge.comments_by,
+                ..announced.output
+            },
+            replacements: judge.replacements.clone(),
+            stdout: judge.stdout.clone(),
+            stderr: judge.stderr.clone(),
+            error: negative.and_then(|negative| negative.kind),
+            skip,
+            leaks_fail: judge.leaks_fail,
+            ..Checks::default()
+        })
+    }
+}
+
+/// Returns the error for a mistake in the source of a test.
+fn invalid_source(test: &CustomTest, error: impl Into<TestError>) -> TestError {
+    match &test.source {
+        Source::File(path) => FileError::Invalid(error.into(), path.clone()).into(),
+        Source::Text(_) => error.into(),
+    }
 }
 
 impl PreparedTest for CustomPrepared {
     fn own_flags(&self) -> OwnFlags {
         OwnFlags {
             build: Vec::new(),
-            written: [self.source_flags.as_slice(), &self.suite.config.flags].concat(),
+            written: [self.directives.flags.as_slice(), &self.suite.config.flags].concat(),
             suite_file: self.suite.dir.path().join(FILE),
         }
     }
 
-    fn case(&self, context: CaseContext<'_>) -> Result<TestCase, TestError> {
+    fn case(&self, mut context: CaseContext<'_>) -> Result<TestCase, TestError> {
         let suite = &self.suite;
         let config = &suite.config;
+        let root = suite.places.root();
+        let test = suite.test(self.key).ok_or(FileError::NoSuchTest)?;
+        // A test that is skipped before it has variants is listed with its first record.
+        let mut records = test.records.iter();
+        let record = records.find(|record| record.variant_or_default() == context.name.variant);
+        let record = record.or(test.records.first());
+        // Such a record already has the flags of its variant.
+        if suite.variants_of(self.key).is_some() {
+            context.variant_flags.clear();
+        }
+
+        let named_file = |file: &String| suite.test_dir.arg_normalized(root, file);
         let values = OfTest {
             places: &suite.places,
-            file: suite.test(self.key).and_then(|test| test.file.as_ref()),
-            name: &context.name.name,
+            file: test.file.as_ref(),
+            name: &test.name,
             flags: self.flags(&context).into_iter().map(Arg::Text).collect(),
-            files: &self.files,
+            files: self.directives.files.iter().map(named_file).collect(),
             seed: context.run.options.random_seed,
         };
-        let (command, replacements) = self.overridden();
-        let args = command.args.fill(&values).map_err(no_value_message)?;
-        let program = values.program(command)?;
-        let slow = context.outcomes.has(Outcomes::SLOW);
-        let mut patience = config.timeout_factor;
-        if slow {
-            patience *= context.run.rules.slow_factor;
+        let (command, replacements) = self.overridden(test);
+        let mut start = Start {
+            program: Program::Builtin,
+            args: Vec::new(),
+            takes_flags: command.args.has(Hole::Flags),
+            env: config.env.clone(),
+            process: ProcessSetup {
+                input: input(suite, test),
+                ..config.process.clone()
+            },
+            timeout: config.timeout,
+        };
+        start.env.extend(self.directives.env.clone());
+        match record {
+            Some(record) => suite
+                .records
+                .apply(record, &values.flags, &suite.run, &mut start)?,
+            None => {
+                start.program = values.program(command)?;
+                start.args = command.args.fill(&values).map_err(no_value_message)?;
+            }
         }
-        let judge = &config.judge;
+        if !start.takes_flags && !context.variant_flags.is_empty() {
+            return Err("its command has no {flags}, so it cannot get those of its variant".into());
+        }
+
+        let judges = record.map_or(std::slice::from_ref(&config.judge), |record| &record.judges);
+        let judge = &judges[0];
+        let mut expectation = self.expectation(&context);
+        let mut checks = self.checks(test, judge, &expectation)?;
+        checks.replacements.extend(replacements);
+        for other in &judges[1..] {
+            checks
+                .alternatives
+                .push(self.checks(test, other, &expectation)?);
+        }
+        if judge.is_tap {
+            checks.tap = Some(Tap {
+                expected: context.expect_subtests(&mut expectation),
+                root: root.join("").display().to_string(),
+            });
+        }
+        if matches!(config.kind, CustomKind::GoogleTest { .. }) {
+            checks = flotilla_judge::with_google_test(checks, &test.name);
+        }
         let expected_file = match &judge.expected {
             None => None,
-            Some((template, _)) => values.path(template)?,
+            Some((template, _)) => values
+                .path(template)?
+                .map(|file| path_arg(root, file.resolve(root))),
         };
-        // A test that must end with an error must also exit with a code other than 0.
-        let exit = match (self.exit_code, judge.exit) {
-            (Some(code), _) => ExitRule::Code(code),
-            (None, ExitRule::Code(0)) if self.negative => ExitRule::Failure,
-            (None, rule) => rule,
-        };
-        let mut skip = judge.skip.clone();
-        // A test that must end with this exit code has done so.
-        skip.exit_code = skip.exit_code.filter(|code| exit != ExitRule::Code(*code));
-        let expectation = self.expectation(&context);
-        let mut checks = Checks {
-            exit,
-            is_known_failure: expectation.outcomes != [Outcome::Pass],
-            crashes: judge.crashes.unwrap_or(context.run.rules.crashes),
-            compare: judge.expected.as_ref().map(|(_, compare)| *compare),
-            inline: self.inline.clone(),
-            replacements,
-            stdout: judge.stdout.clone(),
-            stderr: judge.stderr.clone(),
-            error: self.exception.clone(),
-            skip,
-            leaks_fail: judge.leaks_fail,
-            google_test: None,
-        };
-        if matches!(config.kind, CustomKind::GoogleTest { .. }) {
-            checks = flotilla_judge::with_google_test(checks, &context.name.name);
-        }
-        let mut env = self.env.clone();
+        start.process.streams = judge.streams;
         if checks.crashes != CrashRule::V8 {
-            for (name, value) in &mut env {
+            for (name, value) in &mut start.env {
                 if let Some(strict) = strict_sanitizer_options(name, value) {
                     *value = strict;
                 }
             }
         }
-        let random_seed = command.args.has(Hole::Seed).then_some(values.seed);
-        let case = context.into_case(program, args, patience, Judge::Checks(checks), expectation);
+
+        let slow = context.outcomes.has(Outcomes::SLOW);
+        let mut patience = config.timeout_factor;
+        if slow {
+            patience *= context.run.rules.slow_factor;
+        }
+        let case = context.into_case(
+            start.program,
+            start.args,
+            patience,
+            Judge::Checks(checks),
+            expectation,
+        );
         Ok(TestCase {
-            timeout: config.timeout.unwrap_or(case.timeout),
-            env,
+            timeout: start.timeout.unwrap_or(case.timeout),
+            env: start.env,
             unset_env: config.unset_env.clone(),
             expected_file,
-            process: self.process(),
+            process: (start.process != ProcessSetup::default()).then(|| Box::new(start.process)),
             reason_patterns: judge.reasons.clone(),
             slow,
             setup: suite.setup.clone().map(Box::new),
             service: suite.service.clone().map(Box::new),
-            random_seed,
+            random_seed: command.args.has(Hole::Seed).then_some(values.seed),
             ..case
         })
     }

@@ -12,11 +12,12 @@ use toml::Spanned;
 
 use super::golden::{CommentRule, replacements};
 use super::keys::{
-    RawAbort, RawComment, RawCompare, RawExit, RawJudge, RawKind, RawLeak, RawOverride, RawStream,
-    SuiteToml,
+    RawAbort, RawComment, RawCompare, RawExit, RawJudge, RawKind, RawLeak, RawOverride,
+    RawReplacement, RawStream, SuiteToml,
 };
 use super::patterns::{FilePatterns, expression};
 use super::template::{Allowed, Hole, Template};
+use crate::expectations::skips::line_finder;
 use crate::expectations::table::{Expect, OneOrMany, place_in, seconds, toml_problem};
 use crate::syntax::python::{Diagnostic, Problem};
 use crate::syntax::shlex;
@@ -60,6 +61,10 @@ pub struct Config {
     pub directives: Option<String>,
     /// How outputs are judged.
     pub judge: JudgeConfig,
+    /// The `[judge]` table as it is written, whose keys are the defaults of records.
+    pub judge_keys: toml::Table,
+    /// The line of the `list` command, which is where the expectations of records come from.
+    pub list_line: usize,
     /// The `[[expect]]` tables.
     pub expect: Vec<Spanned<Expect>>,
     /// Warnings for the user, each with file and line.
@@ -100,6 +105,8 @@ pub enum CustomKind {
     List {
         /// The command and its arguments.
         list: Template,
+        /// True if it prints [records](super::records) instead of names.
+        records: bool,
     },
 }
 
@@ -118,6 +125,8 @@ pub struct JudgeConfig {
     pub replacements: Vec<Replacement>,
     /// The kinds of comments by which a test says what it prints.
     pub comments: Vec<CommentRule>,
+    /// How the text of these comments is compared.
+    pub comments_by: CompareBy,
     /// Patterns that standard output must and must not match.
     pub stdout: Patterns,
     /// Patterns that standard error must and must not match.
@@ -130,6 +139,15 @@ pub struct JudgeConfig {
     pub leaks_fail: bool,
     /// Patterns that find the reason of a failure.
     pub reasons: Vec<String>,
+    /// True if standard output is TAP.
+    pub is_tap: bool,
+}
+
+impl JudgeConfig {
+    /// Whether a test's source says how it must end.
+    pub fn reads_source(&self) -> bool {
+        self.test262 || !self.comments.is_empty()
+    }
 }
 
 const FILES_HOLES: Allowed = &[
@@ -224,12 +242,22 @@ impl Config {
         Ok(Self { warnings, ..config })
     }
 
+    /// True if a file is one of the tests of a suite of files. The path is relative to their directory.
+    pub fn has_test_file(&self, path: &str) -> bool {
+        matches!(&self.kind, CustomKind::Files { include, exclude, .. } if include.is_match(path) && !exclude.is_match(path))
+    }
+
+    /// True if a command prints the tests as records.
+    pub fn has_records(&self) -> bool {
+        matches!(self.kind, CustomKind::List { records: true, .. })
+    }
+
     /// True if a command uses the build's directory.
     pub fn needs_build(&self) -> bool {
         let listing = match &self.kind {
             CustomKind::Files { .. } => None,
             CustomKind::GoogleTest { program } => Some(program),
-            CustomKind::List { list } => Some(list),
+            CustomKind::List { list, .. } => Some(list),
         };
         let of_overrides = self.overrides.iter().filter_map(|it| it.command.as_ref());
         std::iter::once(&self.command)
@@ -259,7 +287,18 @@ fn service(text: &str, raw: &SuiteToml) -> Result<Option<(Template, usize)>, Pro
 fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
     misplaced(&raw)?;
     let service = service(text, &raw)?;
-    contradictions(&raw)?;
+    let mut of_overrides = raw
+        .overrides
+        .iter()
+        .flat_map(|table| &table.get_ref().replace);
+    // The judge of a record may supply what the defaults lack.
+    if !raw.has_records() {
+        contradictions(&raw.judge, of_overrides.next())?;
+    }
+    let list = raw.list.as_ref().and_then(|list| list.texts.first());
+    let list_line = line_finder(text)(list.map_or(0, |word| word.span().start));
+    let mut keys: toml::Table = toml::from_str(text).unwrap_or_default();
+    let records = raw.has_records();
     let missing = |key: &str, kind: &str| {
         Problem::new(
             0,
@@ -269,6 +308,8 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
     let (allowed, default, expected_holes) = match raw.kind {
         RawKind::Files => (FILES_HOLES, Some(FILE_COMMAND), EXPECTED_OF_FILES),
         RawKind::Gtest => (GTEST_HOLES, Some(GTEST_COMMAND), EXPECTED_HOLES),
+        // Each record has its own command. This one only says that the program differs from test to test.
+        RawKind::List if records => (LIST_HOLES, Some("{flags}"), EXPECTED_OF_FILES),
         RawKind::List => (LIST_HOLES, None, EXPECTED_HOLES),
     };
     let kind = match raw.kind {
@@ -294,6 +335,7 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
             let list = raw.list.as_ref().ok_or_else(|| missing("list", "list"))?;
             CustomKind::List {
                 list: parse_command(text, list, SUITE_HOLES)?,
+                records,
             }
         }
     };
@@ -347,13 +389,8 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
         ));
     }
     for (name, value) in &raw.env {
-        if name.get_ref().is_empty() || name.get_ref().contains(['=', '\0']) || value.contains('\0')
-        {
-            return Err(Problem::new(
-                name.span().start,
-                "invalid name or value of an environment variable",
-            ));
-        }
+        check_variable(name.get_ref(), value)
+            .map_err(|why| Problem::new(name.span().start, why))?;
     }
     let judge = judge(text, raw.judge, expected_holes)?;
     let overrides = raw
@@ -366,7 +403,6 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
         command,
         stdin,
         process: ProcessSetup {
-            streams: judge.streams,
             fresh_dir: raw.fresh_dir,
             ..ProcessSetup::default()
         },
@@ -397,9 +433,40 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
             .directives
             .map(|sign| sign.into_inner().trim().to_owned()),
         judge,
+        judge_keys: keys
+            .remove("judge")
+            .and_then(|table| table.try_into().ok())
+            .unwrap_or_default(),
+        list_line,
         expect: raw.expect,
         warnings: Vec::new(),
     })
+}
+
+/// Checks that an environment variable can be set.
+///
+/// # Errors
+/// The message for the user.
+pub fn check_variable(name: &str, value: &str) -> Result<(), String> {
+    if name.is_empty() || name.contains(['=', '\0']) || value.contains('\0') {
+        return Err("invalid name or value of an environment variable".into());
+    }
+    Ok(())
+}
+
+/// Returns the judge of a record, whose `own` keys replace those of the suite.
+///
+/// # Errors
+/// The message for a mistake in these keys.
+pub fn judge_of_record(config: &Config, own: &toml::Table) -> Result<JudgeConfig, String> {
+    let mut keys = config.judge_keys.clone();
+    keys.extend(own.clone());
+    // Going through TOML makes these keys mean exactly what they do in the file.
+    let text = keys.to_string();
+    let raw = toml::from_str(&text).map_err(|error| toml_problem(&error).message)?;
+    contradictions(&raw, None)
+        .and_then(|()| judge(&text, raw, EXPECTED_OF_FILES))
+        .map_err(|problem| problem.message)
 }
 
 /// Checks that a command or its input differs from test to test. `key` is the placeholder that usually makes it so.
@@ -445,8 +512,8 @@ fn read_override(
 }
 
 /// Rejects keys that other keys leave without effect: the tests would be checked less than their author thinks.
-fn contradictions(raw: &SuiteToml) -> Result<(), Problem> {
-    let judge = &raw.judge;
+/// `of_override` is a replacement of an `[[override]]` table, if there is any.
+fn contradictions(judge: &RawJudge, of_override: Option<&RawReplacement>) -> Result<(), Problem> {
     let refuse = |value: &Spanned<String>, message| Err(Problem::new(value.span().start, message));
     if judge.stream == RawStream::Both {
         let patterns = [&judge.stderr, &judge.stderr_not, &judge.skip_stderr];
@@ -469,10 +536,9 @@ fn contradictions(raw: &SuiteToml) -> Result<(), Problem> {
         return refuse(file, "comments already give the text of this stream");
     }
     let has_text = |it: &RawComment| it.stdout.is_some() || it.stderr.is_some();
-    let of_overrides = raw.overrides.iter().flat_map(|it| &it.get_ref().replace);
     if judge.expected.is_none()
         && !judge.comment.iter().any(has_text)
-        && let Some(first) = judge.replace.iter().chain(of_overrides).next()
+        && let Some(first) = judge.replace.first().or(of_override)
     {
         return refuse(
             &first.pattern,
@@ -501,61 +567,44 @@ fn input(value: &Spanned<String>) -> Result<PathBuf, Problem> {
 
 /// Rejects keys that have no meaning for the suite's kind.
 fn misplaced(raw: &SuiteToml) -> Result<(), Problem> {
-    let first = |value: &Option<OneOrMany>| {
-        value
-            .as_ref()
-            .map(|value| value.texts.first().map_or(0, |text| text.span().start))
-    };
-    let of_files = RawKind::Files;
+    fn start<T>(value: Option<&Spanned<T>>) -> Option<usize> {
+        value.map(|value| value.span().start)
+    }
+    let first = |value: &Option<OneOrMany>| Some(start(value.as_ref()?.texts.first()).unwrap_or(0));
+    let is_files = raw.kind == RawKind::Files;
+    let files = (is_files, "of the kind files");
+    let sources = (
+        is_files || raw.has_records(),
+        "of the kind files, or with records",
+    );
+    let gtest = (raw.kind == RawKind::Gtest, "of the kind gtest");
+    let list = (raw.kind == RawKind::List, "of the kind list");
+    let comment = raw.judge.comment.first().map(|table| &table.pattern);
     let keys = [
-        ("files", first(&raw.files), of_files, "files"),
-        ("exclude", first(&raw.exclude), of_files, "files"),
+        ("files", first(&raw.files), files),
+        ("exclude", first(&raw.exclude), files),
         (
             "keep-extensions",
-            raw.keep_extensions.as_ref().map(|value| value.span().start),
-            of_files,
-            "files",
+            start(raw.keep_extensions.as_ref()),
+            files,
         ),
+        ("directives", start(raw.directives.as_ref()), files),
+        ("judge.test262", start(raw.judge.test262.as_ref()), sources),
+        ("program", start(raw.program.as_ref()), gtest),
+        ("list", first(&raw.list), list),
+        ("records", start(raw.records.as_ref()), list),
         (
-            "directives",
-            raw.directives.as_ref().map(|value| value.span().start),
-            of_files,
-            "files",
+            "command",
+            first(&raw.command),
+            (!raw.has_records(), "without records"),
         ),
-        (
-            "judge.test262",
-            raw.judge.test262.as_ref().map(|value| value.span().start),
-            of_files,
-            "files",
-        ),
-        (
-            "program",
-            raw.program.as_ref().map(|value| value.span().start),
-            RawKind::Gtest,
-            "gtest",
-        ),
-        ("list", first(&raw.list), RawKind::List, "list"),
-        (
-            "judge.comment",
-            raw.judge.comment.first().map(|it| it.pattern.span().start),
-            of_files,
-            "files",
-        ),
-        (
-            "override",
-            raw.overrides.first().map(|it| it.span().start),
-            of_files,
-            "files",
-        ),
+        ("judge.comment", start(comment), sources),
+        ("override", start(raw.overrides.first()), files),
     ];
-    for (key, at, kind, name) in keys {
-        if kind != raw.kind
-            && let Some(at) = at
-        {
-            return Err(Problem::new(
-                at,
-                format!("the key `{key}` only applies to suites of the kind {name}"),
-            ));
+    for (key, at, (applies, suites)) in keys {
+        if !applies && let Some(at) = at {
+            let message = format!("the key `{key}` only applies to suites {suites}");
+            return Err(Problem::new(at, message));
         }
     }
     Ok(())
@@ -606,6 +655,10 @@ fn judge(text: &str, raw: RawJudge, holes: Allowed) -> Result<JudgeConfig, Probl
             .iter()
             .map(CommentRule::read)
             .collect::<Result<_, _>>()?,
+        comments_by: match by {
+            CompareBy::FileCheck => CompareBy::Lines,
+            by => by,
+        },
         stdout: patterns(&raw.stdout, &raw.stdout_not)?,
         stderr: patterns(&raw.stderr, &raw.stderr_not)?,
         test262: raw.test262.is_some_and(Spanned::into_inner),
@@ -616,6 +669,7 @@ fn judge(text: &str, raw: RawJudge, holes: Allowed) -> Result<JudgeConfig, Probl
         },
         leaks_fail: raw.leak == RawLeak::Fail,
         reasons: expressions(&raw.reasons)?,
+        is_tap: raw.subtests.is_some(),
     })
 }
 

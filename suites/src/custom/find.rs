@@ -8,54 +8,58 @@ use flotilla_messages::{Arg, shell_words};
 
 use super::config::{Config, CustomKind};
 use super::loader::{CustomOpening, FILE};
-use super::template::{Hole, SuitePlaces, Template, Values, no_value_message};
+use super::records::{RecordRef, Records};
+use super::template::{Hole, Template, Values};
 use crate::expectations::{Entry, EntryFile, Naming, Outcomes};
 use crate::files::binary;
 use crate::files::binary::ListedBy;
+use crate::files::select::NameFilter;
 use crate::files::walk::{FoundFile, WalkRules, walk};
 use crate::kind::Source;
 use crate::kit::error::{ListError, OpenError};
-use crate::kit::place::Place;
+use crate::kit::options::Listings;
 
-/// Inputs for finding the tests of a suite.
-pub struct TestListing<'a> {
-    /// The suite that is being opened.
-    pub opening: &'a CustomOpening<'a>,
-    /// The suite's `suite.toml`.
-    pub config: &'a Config,
-    /// The values of placeholders.
-    pub places: &'a SuitePlaces,
-    /// The directory of the tests.
-    pub test_dir: &'a Place,
-}
+/// The variable that tells a command which records are wanted: the beginnings of their names, one on each line.
+const PREFIXES_VARIABLE: &str = "FLOTILLA_TEST_PREFIXES";
+/// The most bytes in that variable. Windows allows 32 KiB.
+const MAX_PREFIXES: usize = 16 << 10;
+/// The most bytes of records.
+const MAX_RECORDS: usize = 256 << 20;
 
 /// The tests of a suite, and what else was found while listing them.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub struct FoundTests {
     /// The tests themselves.
     pub listed: Vec<CustomTest>,
     /// In GoogleTest suites: entries that skip the tests whose names disable them.
     pub disabled: Option<EntryFile>,
+    /// The records of the tests, if they have any.
+    pub records: Records,
+    /// True if tests may be missing that the user has not selected.
+    pub is_partial: bool,
     /// Warnings for the user.
     pub warnings: Vec<String>,
 }
 
-impl TestListing<'_> {
+impl CustomOpening<'_> {
     /// Returns the tests. A suite without tests is an error, because the user requested tests that are missing.
     ///
     /// # Errors
     /// A program that fails to list its tests, two tests of the same name, or no tests at all.
-    pub fn find(&self, refuse: &dyn Fn(String) -> OpenError) -> Result<FoundTests, OpenError> {
+    pub fn find(&self, filter: &NameFilter) -> Result<FoundTests, OpenError> {
+        let refuse = &|reason| self.refuse(reason);
         match &self.config.kind {
-            CustomKind::Files { .. } => self.files(refuse),
+            CustomKind::Files { .. } => self.files(),
             CustomKind::GoogleTest { program } => {
                 // The binary is the program under test: if `--command-prefix` runs it elsewhere, it is also listed
                 // there. A `list` command only provides names, so it runs here.
                 let mut command: Vec<OsString> =
-                    self.opening.run.prefix.iter().map(OsString::from).collect();
-                command.extend(self.words(program, refuse)?);
+                    self.run.prefix.iter().map(OsString::from).collect();
+                command.extend(self.words(program)?);
                 command.push("--gtest_list_tests".into());
-                let mut names = self.ask(command, binary::google_tests)?;
+                let mut names = self.ask(command, |asked, listings| {
+                    asked.names(listings, binary::google_tests)
+                })?;
                 names.sort_unstable();
                 let mut found = named(names, refuse)?;
                 let path = self
@@ -65,7 +69,7 @@ impl TestListing<'_> {
                     .map(Arg::relative)
                     .unwrap_or_default();
                 let mut disabled =
-                    EntryFile::new(Path::new(&path), Naming::Within(self.opening.name.into()));
+                    EntryFile::new(Path::new(&path), Naming::Within(self.name.clone()));
                 disabled.literal = true;
                 let names = found
                     .listed
@@ -81,26 +85,56 @@ impl TestListing<'_> {
                 found.disabled = Some(disabled);
                 Ok(found)
             }
-            CustomKind::List { list } => {
-                let command = self.words(list, refuse)?;
-                named(self.ask(command, binary::lines)?, refuse)
+            CustomKind::List { list, records } => {
+                let command = self.words(list)?;
+                if *records {
+                    return self.ask(command, |asked, listings| {
+                        self.records(asked, listings, filter)
+                    });
+                }
+                let names = self.ask(command, |asked, listings| {
+                    asked.names(listings, binary::lines)
+                })?;
+                named(names, refuse)
             }
         }
     }
 
-    /// Returns the words of a listing command. Its program is found like the program of a test.
-    fn words(
+    /// Runs a command that prints records.
+    fn records(
         &self,
-        template: &Template,
-        refuse: &dyn Fn(String) -> OpenError,
-    ) -> Result<Vec<OsString>, OpenError> {
+        mut asked: ListedBy,
+        listings: &Listings,
+        filter: &NameFilter,
+    ) -> Result<FoundTests, ListError> {
+        let mut prefixes = Vec::from_iter(filter.prefixes()).join("\n");
+        if filter.prefixes().any(str::is_empty) || prefixes.len() > MAX_PREFIXES {
+            prefixes.clear();
+        }
+        let is_partial = !prefixes.is_empty();
+        asked.env.insert(PREFIXES_VARIABLE.into(), prefixes);
+        let output = asked.output(listings, MAX_RECORDS)?;
+        if output.stdout.trim_ascii().is_empty() && !is_partial {
+            return Err(ListError::Nothing(binary::printed(&output)));
+        }
+        let (records, listed) = Records::read(output.stdout, &self.config, self.run)?;
+        Ok(FoundTests {
+            listed,
+            records,
+            is_partial,
+            ..FoundTests::default()
+        })
+    }
+
+    /// Returns the words of a listing command. Its program is found like the program of a test.
+    fn words(&self, template: &Template) -> Result<Vec<OsString>, OpenError> {
         let (first, rest) = template.clone().split_first();
-        let nothing = |hole| refuse(no_value_message(hole));
-        let program = match self.opening.program(&first, self.places).map_err(nothing)? {
+        let nothing = |hole| self.no_value(hole);
+        let program = match self.program(&first).map_err(nothing)? {
             flotilla_messages::Program::Shell(path) => path,
             flotilla_messages::Program::Builtin => return Err(nothing(Hole::Shell)),
         };
-        let rest = rest.fill(self.places).map_err(nothing)?;
+        let rest = rest.fill(&self.places).map_err(nothing)?;
         let root = self.places.root();
         Ok(std::iter::once(&program)
             .chain(&rest)
@@ -108,29 +142,27 @@ impl TestListing<'_> {
             .collect())
     }
 
-    /// Runs a command and returns the names that it prints, as extracted by `read`.
-    fn ask(
+    /// Lets `run` run a command in the suite's environment, and names that command in its error.
+    fn ask<T>(
         &self,
         argv: Vec<OsString>,
-        read: impl FnOnce(&[u8]) -> Result<Vec<String>, ListError>,
-    ) -> Result<Vec<String>, OpenError> {
-        let Config { env, unset_env, .. } = self.config;
+        run: impl FnOnce(ListedBy, &Listings) -> Result<T, ListError>,
+    ) -> Result<T, OpenError> {
+        let Config { env, unset_env, .. } = &self.config;
         let command = shell_words::command_in(self.places.root(), env, unset_env, &argv);
         let asked = ListedBy {
             argv,
             env: env.clone(),
             unset: unset_env.clone(),
         };
-        asked
-            .names(&self.opening.run.options.listings, read)
-            .map_err(|source| OpenError::ListCommand {
-                suite: self.opening.name.into(),
-                command: String::from_utf8_lossy(&command).into_owned(),
-                source,
-            })
+        run(asked, &self.run.options.listings).map_err(|source| OpenError::ListCommand {
+            suite: self.name.clone(),
+            command: String::from_utf8_lossy(&command).into_owned(),
+            source,
+        })
     }
 
-    fn files(&self, refuse: &dyn Fn(String) -> OpenError) -> Result<FoundTests, OpenError> {
+    fn files(&self) -> Result<FoundTests, OpenError> {
         let CustomKind::Files {
             include,
             exclude,
@@ -142,10 +174,10 @@ impl TestListing<'_> {
         let mut found = FoundTests::default();
         let own = [
             FILE.to_owned(),
-            format!("{}.status", self.opening.name),
-            format!("{}.expect.toml", self.opening.name),
+            format!("{}.status", self.name),
+            format!("{}.expect.toml", self.name),
         ];
-        let is_suites = self.test_dir.path() == self.opening.dir.path();
+        let is_suites = self.test_dir.path() == self.dir.path();
         let mut seen: HashMap<String, String> = HashMap::new();
         let mut twice = None;
         let mut unnamed = None;
@@ -174,6 +206,7 @@ impl TestListing<'_> {
                 name: name.into(),
                 file: Some(self.test_dir.arg(path)),
                 source: Source::File(self.test_dir.path().join(path)),
+                records: Vec::new(),
             });
         };
         let enter = |prefix: &str| {
@@ -186,27 +219,27 @@ impl TestListing<'_> {
             ..WalkRules::all_files()
         };
         walk(
-            &self.opening.root.at(self.test_dir.path()),
+            &self.run.root().at(self.test_dir.path()),
             &rules,
             enter,
             visit,
             &mut found.warnings,
         )?;
         if let Some(link) = dangling {
-            return Err(refuse(format!("broken link {link}: exclude or repair it")));
+            return Err(self.refuse(format!("broken link {link}: exclude or repair it")));
         }
         if let Some((name, one, other)) = twice {
-            return Err(refuse(format!(
+            return Err(self.refuse(format!(
                 "{one} and {other} would both be the test '{name}': exclude one of them, or set keep-extensions"
             )));
         }
         if let Some(first) = unnamed {
-            return Err(refuse(format!(
+            return Err(self.refuse(format!(
                 "the name of {first} is not UTF-8: exclude or rename it"
             )));
         }
         if found.listed.is_empty() {
-            return Err(refuse(format!(
+            return Err(self.refuse(format!(
                 "no tests among the files in {}",
                 self.test_dir.path().display()
             )));
@@ -228,6 +261,7 @@ fn named(
         name,
         file: None,
         source: Source::Text(String::new()),
+        records: Vec::new(),
     };
     Ok(FoundTests {
         listed: names.into_iter().map(test).collect(),
@@ -246,14 +280,16 @@ pub fn stem(path: &str) -> &str {
 }
 
 /// A test of a custom suite.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct CustomTest {
     /// The test's name within the suite.
     pub name: String,
-    /// The test's file, in suites of files.
+    /// The test's file, if it has one.
     pub file: Option<Arg>,
     /// The source that `--cat` shows.
     pub source: Source,
+    /// The test's records, one for each variant, in suites that have records.
+    pub records: Vec<RecordRef>,
 }
 
 /// GoogleTest does not run tests and cases whose names begin like this.

@@ -194,6 +194,7 @@ impl Announced {
         let output = InlineOutput {
             stdout: rules.iter().any(|it| it.stdout.is_some()).then_some(stdout),
             stderr: rules.iter().any(|it| it.stderr.is_some()).then_some(stderr),
+            ..InlineOutput::default()
         };
         Ok(Self { output, exit_code })
     }

@@ -1,9 +1,11 @@
-//! The keys of a `suite.toml`, as they are written. The comments are the descriptions in its JSON schema.
+//! The keys of a `suite.toml` and of a test record, as they are written. The comments are the descriptions in their JSON
+//! schemas.
 
 use std::collections::BTreeMap;
 
 use flotilla_messages::ExitRule;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use toml::Spanned;
 
 use crate::expectations::table::{Expect, OneOrMany};
@@ -35,6 +37,10 @@ pub struct SuiteToml {
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     pub list: Option<OneOrMany>,
+    /// For kind = "list": whether that command prints a JSON record for each test, instead of only its name.
+    #[serde(default)]
+    #[cfg_attr(test, schemars(with = "bool"))]
+    pub records: Option<Spanned<bool>>,
     /// The command that runs one test.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
@@ -84,7 +90,7 @@ pub struct SuiteToml {
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "f64"))]
     pub setup_timeout: Option<Spanned<f64>>,
-    /// Whether tests run in all selected variants.
+    /// Whether tests run in all selected variants, with their flags in `{flags}`.
     #[serde(default)]
     pub variants: bool,
     /// Further files and directories that tests need, relative to the root.
@@ -106,6 +112,74 @@ pub struct SuiteToml {
     #[serde(default, rename = "override")]
     #[cfg_attr(test, schemars(with = "Vec<RawOverride>"))]
     pub overrides: Vec<Spanned<RawOverride>>,
+}
+
+impl SuiteToml {
+    /// Whether `records` is true.
+    pub fn has_records(&self) -> bool {
+        self.records
+            .as_ref()
+            .is_some_and(|records| *records.get_ref())
+    }
+}
+
+/// One test, as a line of JSON. Paths are absolute or relative to the root. The values of the `suite.toml` are the defaults.
+#[derive(Debug, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields, expecting = "a JSON object")]
+pub struct Record {
+    /// The test's name within the suite.
+    pub name: String,
+    /// The program and its arguments. `{shell}` as the program is the engine, and the argument `{flags}` stands for its flags.
+    pub command: Vec<String>,
+    /// The variant. Records with the same name must differ in this.
+    pub variant: Option<String>,
+    /// The test's source.
+    pub file: Option<String>,
+    /// Environment variables, in addition to those of the suite.
+    #[serde(default)]
+    pub env: BTreeMap<String, String>,
+    /// The working directory [default: the root].
+    pub cwd: Option<String>,
+    /// The file that is the test's standard input.
+    pub stdin: Option<String>,
+    /// The timeout in seconds. Neither factors nor --timeout change it.
+    pub timeout: Option<f64>,
+    /// The expected outcomes and marks, such as FAIL, SKIP or SLOW [default: PASS].
+    #[serde(default)]
+    #[cfg_attr(test, schemars(with = "OneOrMany"))]
+    pub outcomes: Listed<String>,
+    /// The reason for these outcomes.
+    pub reason: Option<String>,
+    /// The group. Tests of a group never run at the same time, on any machine.
+    pub group: Option<String>,
+    /// Further files and directories that the test needs on other machines.
+    #[serde(default)]
+    pub inputs: Vec<String>,
+    /// Keys of `[judge]`, or a list of such objects. With a list, the test passes if it meets any one of them.
+    #[serde(default = "one_empty_table")]
+    #[cfg_attr(test, schemars(with = "tests::Judges"))]
+    pub judge: Listed<toml::Table>,
+}
+
+/// One value or a list of them.
+#[derive(Debug, Default)]
+pub struct Listed<T>(pub Vec<T>);
+
+fn one_empty_table() -> Listed<toml::Table> {
+    Listed(vec![toml::Table::new()])
+}
+
+impl<'de, T: DeserializeOwned> Deserialize<'de> for Listed<T> {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut value = serde_json::Value::deserialize(deserializer)?;
+        if !value.is_array() {
+            value = vec![value].into();
+        }
+        serde_json::from_value(value)
+            .map(Self)
+            .map_err(serde::de::Error::custom)
+    }
 }
 
 /// Another command or further replacements for some tests.
@@ -177,7 +251,7 @@ pub enum RawKind {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct RawJudge {
-    /// The exit code of passing tests: a number, `failure` (any but 0), `abort` or `any` [default: 0].
+    /// The exit code of passing tests: a number, `failure` (any but 0), `abort`, `crash` or `any` [default: 0].
     #[cfg_attr(test, schemars(with = "RawExit"))]
     pub exit_code: Option<RawExit>,
     /// What an abort is: a crash, or the way in which the engine fails [default: crash, except in the trees of V8 and
@@ -187,13 +261,13 @@ pub struct RawJudge {
     /// The file with the expected output, such as `{dir}/{name}.out`.
     #[cfg_attr(test, schemars(with = "String"))]
     pub expected: Option<Spanned<String>>,
-    /// How to compare the output with the file of `expected` [default: lines].
+    /// How to compare the output with the file of `expected`, or with comments [default: lines].
     pub compare: RawCompare,
     /// Which stream to compare with the file of `expected`. With `both`, all output is standard output [default: stdout].
     pub stream: RawStream,
     /// What is replaced in the output before it is compared, in this order.
     pub replace: Vec<RawReplacement>,
-    /// For kind = "files": the kinds of comments by which a test says what it prints.
+    /// For tests with a file: the kinds of comments by which a test says what it prints.
     pub comment: Vec<RawComment>,
     /// Regular expressions that standard output must match.
     pub stdout: OneOrMany,
@@ -203,7 +277,7 @@ pub struct RawJudge {
     pub stderr: OneOrMany,
     /// Regular expressions that standard error must not match.
     pub stderr_not: OneOrMany,
-    /// For kind = "files": whether the tests have the frontmatter of test262.
+    /// For tests with a file: whether they have the frontmatter of test262.
     #[cfg_attr(test, schemars(with = "bool"))]
     pub test262: Option<Spanned<bool>>,
     /// Tests with this exit code count as skipped.
@@ -218,6 +292,18 @@ pub struct RawJudge {
     pub reasons: OneOrMany,
     /// What happens if a test leaves processes behind [default: report].
     pub leak: RawLeak,
+    /// The format in which standard output reports subtests.
+    #[cfg_attr(test, schemars(with = "RawSubtests"))]
+    pub subtests: Option<RawSubtests>,
+}
+
+/// The format of subtests.
+#[derive(Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum RawSubtests {
+    /// The Test Anything Protocol, version 13 or 14.
+    Tap,
 }
 
 /// An exit code, or a word for a rule.
@@ -232,7 +318,7 @@ impl<'de> Deserialize<'de> for RawExit {
 
             fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 f.write_str(
-                    "an exit code from 0 to 255, \"failure\" (any but 0), \"abort\" or \"any\"",
+                    "an exit code from 0 to 255, \"failure\" (any but 0), \"abort\", \"crash\" or \"any\"",
                 )
             }
 
@@ -245,6 +331,7 @@ impl<'de> Deserialize<'de> for RawExit {
                 match word {
                     "failure" => Ok(ExitRule::Failure),
                     "abort" => Ok(ExitRule::Abort),
+                    "crash" => Ok(ExitRule::Crash),
                     "any" => Ok(ExitRule::Any),
                     _ => Err(E::invalid_value(serde::de::Unexpected::Str(word), &self)),
                 }
@@ -263,7 +350,7 @@ impl schemars::JsonSchema for RawExit {
     fn json_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
         schemars::json_schema!({ "anyOf": [
             { "type": "integer", "minimum": 0, "maximum": 255 },
-            { "enum": ["failure", "abort", "any"] },
+            { "enum": ["failure", "abort", "crash", "any"] },
         ]})
     }
 }
@@ -333,21 +420,40 @@ mod tests {
         }
     }
 
-    /// `UPDATE_DOCUMENTS=1 cargo test -p flotilla-suites schema` rewrites the file.
+    /// The value of `judge` in a record.
+    #[derive(schemars::JsonSchema)]
+    #[serde(untagged)]
+    #[expect(dead_code, reason = "only its schema is used")]
+    pub enum Judges {
+        One(Box<RawJudge>),
+        Any(Vec<RawJudge>),
+    }
+
+    /// `UPDATE_DOCUMENTS=1 cargo test -p flotilla-suites schema` rewrites the files.
     #[test]
-    fn the_schema_is_that_of_the_types_that_read_the_file() {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../conf/schemas/suite.schema.json");
-        let mut schema = serde_json::to_value(schemars::schema_for!(SuiteToml)).unwrap();
-        without_null(&mut schema);
-        schema["title"] = "suite.toml".into();
-        let wanted = format!("{}\n", serde_json::to_string_pretty(&schema).unwrap());
-        if std::env::var_os("UPDATE_DOCUMENTS").is_some() {
-            std::fs::write(&path, &wanted).unwrap();
+    fn the_schemas_are_those_of_the_types_that_read_the_files() {
+        for (name, title, schema) in [
+            ("suite", "suite.toml", schemars::schema_for!(SuiteToml)),
+            (
+                "test-record",
+                "A test record",
+                schemars::schema_for!(Record),
+            ),
+        ] {
+            let file = format!("../conf/schemas/{name}.schema.json");
+            let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
+            let mut schema = serde_json::to_value(schema).unwrap();
+            without_null(&mut schema);
+            schema["title"] = title.into();
+            let wanted = format!("{}\n", serde_json::to_string_pretty(&schema).unwrap());
+            if std::env::var_os("UPDATE_DOCUMENTS").is_some() {
+                std::fs::write(&path, &wanted).unwrap();
+            }
+            let text = std::fs::read_to_string(&path).unwrap_or_default();
+            assert_eq!(
+                text, wanted,
+                "UPDATE_DOCUMENTS=1 cargo test -p flotilla-suites schema"
+            );
         }
-        let text = std::fs::read_to_string(&path).unwrap_or_default();
-        assert_eq!(
-            text, wanted,
-            "UPDATE_DOCUMENTS=1 cargo test -p flotilla-suites schema"
-        );
     }
 }

@@ -11,15 +11,16 @@ use flotilla_os::{PathExt, ReadRoot};
 
 use super::binary::BinarySuite;
 use super::config::{Config, CustomKind, SUITE_HOLES, parse_command};
-use super::find;
-use super::find::stem;
+use super::find::{FoundTests, stem};
 use super::suite::{CustomSuite, TestCommand, TestProgram};
 use super::template::{Hole, SuitePlaces, Template, no_value_message};
 use crate::expectations::table::OneOrMany;
 use crate::expectations::{EntryFile, Naming, Reading, StatusFile, Syntax, Vocabulary, table};
 use crate::files::read;
-use crate::files::select::Pattern;
-use crate::kind::{Candidate, Loader, Opened, RunFacts, Typed, VariantChoice, program_at};
+use crate::files::select::{NameFilter, Pattern};
+use crate::kind::{
+    Candidate, Loader, Open, Opened, Opening, RunFacts, Typed, VariantChoice, program_at,
+};
 use crate::kit::error::{OpenError, ReadError};
 use crate::kit::place::Place;
 use crate::syntax::python::Problem;
@@ -59,24 +60,13 @@ impl CustomLoader {
 
 /// Returns whether a file is among the tests of the custom suite in `dir`, if that is one. Neither path has links.
 pub fn has_test_file(dir: &Path, file: &Path) -> bool {
-    let Ok((
-        Config {
-            kind: CustomKind::Files {
-                include, exclude, ..
-            },
-            dir: tests,
-            ..
-        },
-        _,
-    )) = config(&ReadRoot::default(), dir)
-    else {
+    let Ok((config, _)) = config(&ReadRoot::default(), dir) else {
         return false;
     };
-    let inside = file
-        .strip_prefix(normalize(&dir.join(tests)))
-        .ok()
-        .and_then(Path::to_str);
-    inside.is_some_and(|inside| include.is_match(inside) && !exclude.is_match(inside))
+    let inside = file.strip_prefix(normalize(&dir.join(&config.dir))).ok();
+    inside
+        .and_then(Path::to_str)
+        .is_some_and(|inside| config.has_test_file(inside))
 }
 
 /// Returns the files below `tests` that are called `name` with or without an extension, relative to `tests`.
@@ -114,19 +104,19 @@ impl Loader for CustomLoader {
         let (config, _) = config(self.run.root(), dir)
             .inspect_err(|error| log::debug!("paths select nothing: {error}"))
             .ok()?;
-        let CustomKind::Files {
-            include,
-            exclude,
-            keep_extensions,
-        } = config.kind
-        else {
-            return None;
+        let keep_extensions = match config.kind {
+            CustomKind::Files {
+                keep_extensions, ..
+            } => keep_extensions,
+            // Records are usually named after their files too. But their names need not be paths.
+            CustomKind::List { records: true, .. } if !is_name => false,
+            _ => return None,
         };
         let tests = normalize(&dir.join(&config.dir));
         // A test's name may be the path of a directory, or of another test.
         let has_name = |file: String| {
             let name = if keep_extensions { &file } else { stem(&file) };
-            name == inside && include.is_match(&file) && !exclude.is_match(&file)
+            name == inside && config.has_test_file(&file)
         };
         if is_name
             && path.exists()
@@ -148,27 +138,23 @@ impl Loader for CustomLoader {
 
     fn choose(&self, dir: PathBuf, name: &str) -> Result<Candidate<'_>, OpenError> {
         let binary = self.binary(name);
-        let read = match binary {
+        let (config, text) = match binary {
             Some(binary) => binary.config(self.run.root())?,
             None => config(self.run.root(), &dir)?,
         };
+        let dir = binary.map_or(dir, |binary| binary.dir().to_owned());
         Ok(Candidate {
             name: name.to_owned(),
-            dir: binary.map_or(dir, |binary| binary.dir().to_owned()),
-            needs_build: read.0.needs_build(),
+            needs_build: config.needs_build(),
             also: None,
-            open: Box::new(move |opening| {
-                let opening = CustomOpening {
-                    name: opening.name,
-                    dir: &opening.dir,
-                    root: self.run.root(),
-                    run: &self.run,
-                    reading: opening.reading,
-                    is_whole: opening.is_whole,
-                    has_directory: binary.is_none(),
-                };
-                opening.open(read)
-            }),
+            open: Box::new(CustomOpening::new(
+                &self.run,
+                name,
+                &dir,
+                (config, text),
+                binary.is_none(),
+            )),
+            dir,
         })
     }
 }
@@ -195,49 +181,108 @@ pub fn is_there(file: &Path) -> bool {
         .is_none_or(|error| !absent.contains(&error.kind()))
 }
 
-/// Inputs for opening a custom suite.
+/// A custom suite that is being opened.
 pub struct CustomOpening<'a> {
     /// The facts that all tests of the run share.
     pub run: &'a Arc<RunFacts>,
     /// The suite's name.
-    pub name: &'a str,
+    pub name: String,
     /// The suite's directory.
-    pub dir: &'a Place,
-    /// The tree's root.
-    pub root: &'a ReadRoot,
-    /// The variables and variants for which expectations are read.
-    pub reading: Reading<'a>,
-    /// True if all tests of the suite were requested.
-    pub is_whole: bool,
+    pub dir: Place,
+    /// The directory of the tests.
+    pub test_dir: Place,
+    /// The suite's `suite.toml`.
+    pub config: Config,
+    /// The values of placeholders.
+    pub places: SuitePlaces,
+    /// The text of the `suite.toml`.
+    text: String,
     /// False for a binary that is a suite by itself: its directory is that of a build.
-    pub has_directory: bool,
+    has_directory: bool,
+    /// The tests, if they were listed before the suite is opened.
+    found: Option<FoundTests>,
 }
 
-impl CustomOpening<'_> {
+impl<'a> CustomOpening<'a> {
+    fn new(
+        run: &'a Arc<RunFacts>,
+        name: &str,
+        dir: &Path,
+        (config, text): (Config, String),
+        has_directory: bool,
+    ) -> Self {
+        let root = run.root();
+        let below = |path: &Path| Arg::below(root, &normalize(path));
+        let dir = Place::new(root, dir);
+        let test_dir = Place::new(root, &dir.path().join(&config.dir));
+        let places = SuitePlaces {
+            root: root.clone(),
+            suite: below(dir.path()),
+            dir: below(test_dir.path()),
+            build: run.build_of_suites().as_deref().map(below),
+            shell: run.engine().into_path(),
+            program: None,
+        };
+        Self {
+            run,
+            name: name.into(),
+            dir,
+            test_dir,
+            config,
+            places,
+            text,
+            has_directory,
+            found: None,
+        }
+    }
+
+    /// Returns the error for a `suite.toml` that does not fit the tree.
+    pub fn refuse(&self, reason: String) -> OpenError {
+        OpenError::Suite {
+            file: self.file(),
+            reason,
+        }
+    }
+
+    /// Returns the error for a placeholder without a value.
+    pub fn no_value(&self, hole: Hole) -> OpenError {
+        self.refuse(no_value_message(hole))
+    }
+
+    /// Returns the path of the `suite.toml`, as messages show it.
+    fn file(&self) -> PathBuf {
+        self.run.relative(&self.dir.path().join(FILE)).into()
+    }
+
     /// Returns the program for the first word of a command: the engine, a path, or a name that is looked up in PATH.
     ///
     /// # Errors
     /// A placeholder without a value.
-    pub(crate) fn program(&self, word: &Template, places: &SuitePlaces) -> Result<Program, Hole> {
+    pub(crate) fn program(&self, word: &Template) -> Result<Program, Hole> {
+        let root = self.run.root();
         match (word.only(), word.text()) {
             (Some(Hole::Shell), _) => return Ok(self.run.engine()),
-            (_, Some(name)) if !name.contains(std::path::is_separator) => {
-                return Ok(Program::Shell(Arg::Text(crate::kit::on_path(name))));
-            }
-            (_, Some(path)) => return Ok(program_at(self.root, path.as_ref())),
+            (_, Some(text)) => return Ok(program_named(root, text)),
             _ => {}
         }
         let filled = word
-            .fill(places)?
+            .fill(&self.places)?
             .into_iter()
             .next()
             .unwrap_or(Arg::Text(String::new()));
         Ok(match filled {
-            Arg::Path(_) | Arg::Embedded { .. } => {
-                program_at(self.root, filled.resolve(self.root).as_ref())
-            }
+            Arg::Path(_) | Arg::Embedded { .. } => program_at(root, filled.resolve(root).as_ref()),
             other => Program::Shell(other),
         })
+    }
+}
+
+/// Returns the program at a path, or the one in PATH for a name without a directory.
+pub fn program_named(root: &Path, text: &str) -> Program {
+    if text.contains(std::path::is_separator) {
+        program_at(root, text.as_ref())
+    } else {
+        Program::Shell(Arg::Text(crate::kit::on_path(text)))
     }
 }
 
@@ -248,82 +293,72 @@ impl CustomOpening<'_> {
 pub fn config(root: &ReadRoot, dir: &Path) -> Result<(Config, String), OpenError> {
     let path = dir.join(FILE);
     let text = with_bytes_shown(&read(root, &path)?).into_owned();
-    Ok((Config::read(shown(root, &path), &text)?, text))
+    Ok((
+        Config::read(path.strip_prefix(root).unwrap_or(&path), &text)?,
+        text,
+    ))
 }
 
-fn shown<'a>(root: &Path, path: &'a Path) -> &'a Path {
-    path.strip_prefix(root).unwrap_or(path)
-}
+impl Open for CustomOpening<'_> {
+    fn named_variants(&mut self, filter: &NameFilter) -> Result<Vec<String>, OpenError> {
+        if !self.config.has_records() {
+            return Ok(Vec::new());
+        }
+        let found = self.found.insert(self.find(filter)?);
+        Ok(found
+            .records
+            .variants
+            .iter()
+            .map(ToString::to_string)
+            .collect())
+    }
 
-impl CustomOpening<'_> {
-    /// Opens the suite: finds its tests on disk or runs the program that lists them, and reads its expectations.
-    ///
-    /// # Errors
-    /// An invalid file of the suite, a placeholder without a value, or a failure to list the tests.
-    pub fn open(&self, (config, text): (Config, String)) -> Result<Opened, OpenError> {
-        let file = self.dir.path().join(FILE);
-        let refuse = |reason: String| OpenError::Suite {
-            file: shown(self.root, &file).into(),
-            reason,
-        };
-        let no_value = |hole| refuse(no_value_message(hole));
-        let below = |path: &Path| Arg::below(self.root, &normalize(path));
-        let test_dir = Place::new(self.root, &self.dir.path().join(&config.dir));
-        if !test_dir.path().is_dir() {
-            return Err(refuse(format!(
-                "no such directory: {}",
-                test_dir.path().display()
-            )));
+    /// Finds the tests on disk or runs the program that lists them, and reads their expectations.
+    fn open(mut self: Box<Self>, opening: &Opening<'_>) -> Result<Opened, OpenError> {
+        if !self.test_dir.path().is_dir() {
+            let shown = self.test_dir.path().display();
+            return Err(self.refuse(format!("no such directory: {shown}")));
         }
-        let mut places = SuitePlaces {
-            root: self.root.clone(),
-            suite: below(self.dir.path()),
-            dir: below(test_dir.path()),
-            build: self.run.build_of_suites().as_deref().map(below),
-            shell: match self.run.engine() {
-                Program::Shell(shell) => Some(shell),
-                Program::Builtin => None,
-            },
-            program: None,
-        };
-        if let CustomKind::GoogleTest { program } = &config.kind {
-            let filled = self.program(program, &places).map_err(no_value)?;
-            places.program = match filled {
-                Program::Shell(path) => Some(path),
-                Program::Builtin => None,
-            };
+        if let CustomKind::GoogleTest { program } = &self.config.kind {
+            let program = self.program(program).map_err(|hole| self.no_value(hole))?;
+            self.places.program = program.into_path();
         }
-        let command = self.command(&config.command, &places).map_err(no_value)?;
+        let mut found = self.found.take();
+        if let Some(found) = &mut found {
+            self.config
+                .inputs
+                .extend(std::mem::take(&mut found.records.inputs));
+        }
+        let (config, text, file) = (&self.config, &self.text, self.file());
+        let no_value = |hole| self.no_value(hole);
+        let command = self.command(&config.command).map_err(no_value)?;
         let mut override_commands = Vec::new();
         for table in &config.overrides {
-            let command = table.command.as_ref().map(|it| self.command(it, &places));
+            let command = table.command.as_ref().map(|command| self.command(command));
             override_commands.push(command.transpose().map_err(no_value)?);
         }
 
-        let status = self.status()?;
-        let naming = || Naming::Within(self.name.into());
-        let setup = config
-            .setup
-            .clone()
-            .map(|setup| self.setup(setup, &config, &places));
+        let status = self.status(opening.reading)?;
+        let naming = || Naming::Within(self.name.clone());
+        let setup = config.setup.clone().map(|setup| self.setup(setup));
         let setup = setup.transpose().map_err(no_value)?;
-        let service = self.service(&config, &places).map_err(no_value)?;
+        let service = self.service().map_err(no_value)?;
         let of_tests = |text: &str, command: &OneOrMany| {
             let at = command.texts.first().map_or(0, |word| word.span().start);
             let template = parse_command(text, command, SUITE_HOLES)?;
-            let setup = self.setup(template, &config, &places);
+            let setup = self.setup(template);
             setup.map_err(|hole| Problem::new(at, no_value_message(hole)))
         };
         let tables = table::entries(
-            shown(self.root, &file),
-            &text,
+            &file,
+            text,
             naming(),
             &config.expect,
-            self.reading,
-            &|command| of_tests(&text, command),
+            opening.reading,
+            &|command| of_tests(text, command),
         );
-        let tables = tables.map_err(|problem| problem.located(shown(self.root, &file), &text))?;
-        let expect_file = self.expect_file(naming(), &of_tests)?;
+        let tables = tables.map_err(|problem| problem.located(&file, text))?;
+        let expect_file = self.expect_file(naming(), opening.reading, &of_tests)?;
         let own = [&tables]
             .into_iter()
             .chain(&expect_file)
@@ -334,49 +369,55 @@ impl CustomOpening<'_> {
             .chain(service.as_ref().map(|service| &service.command))
             .cloned()
             .collect();
-        let listing = find::TestListing {
-            opening: self,
-            config: &config,
-            places: &places,
-            test_dir: &test_dir,
-        };
-        let find::FoundTests {
+        let FoundTests {
             listed,
             disabled,
+            mut records,
+            is_partial,
             mut warnings,
-        } = listing.find(&refuse)?;
+        } = match found {
+            Some(found) => found,
+            None => self.find(&NameFilter::default())?,
+        };
         warnings.extend_from_slice(&config.warnings);
-        if !self.run.options.extra_flags.is_empty() && !config.command.has(Hole::Flags) {
+        if !self.run.options.extra_flags.is_empty()
+            && (!config.command.has(Hole::Flags) || records.lacks_flags)
+        {
             warnings.push(format!(
                 "--extra-flags is ignored in {}: its command has no {{flags}}",
                 self.name
             ));
         }
-        if self.is_whole {
+        if opening.is_whole {
             let names = listed.iter().map(|test| test.name.as_str());
             let files = std::iter::once(&tables).chain(&expect_file);
-            warnings.extend(files.flat_map(|file| file.unmatched(self.name, names.clone())));
+            warnings.extend(files.flat_map(|file| file.unmatched(&self.name, names.clone())));
         }
+        let mut of_records = EntryFile::new(&file, naming());
+        of_records.entries = std::mem::take(&mut records.entries);
+        of_records.find_variants(opening.reading.selected);
         let more = disabled
             .into_iter()
-            .chain([tables])
+            .chain([of_records, tables])
             .chain(expect_file)
             .collect();
         // If the command passes the engine to another program, the engine is needed as well.
         let mut commands = std::iter::once(&command).chain(override_commands.iter().flatten());
-        let engine = commands
-            .any(|it| it.args.has(Hole::Shell))
-            .then(|| self.run.engine());
+        let passes_engine = match &config.kind {
+            CustomKind::List {
+                list,
+                records: true,
+            } => list.has(Hole::Shell),
+            _ => commands.any(|command| command.args.has(Hole::Shell)),
+        };
+        let engine = passes_engine.then(|| self.run.engine());
         let suite = CustomSuite {
             probe: matches!(config.kind, CustomKind::GoogleTest { .. })
                 .then_some("--gtest_list_tests"),
-            variants: VariantChoice {
-                only: if config.variants {
-                    Vec::new()
-                } else {
-                    vec!["default".into()]
-                },
-                ..VariantChoice::default()
+            variants: if config.variants {
+                VariantChoice::default()
+            } else {
+                VariantChoice::only_default()
             },
             command,
             override_commands,
@@ -385,16 +426,18 @@ impl CustomOpening<'_> {
             service,
             setups,
             listed,
+            records,
+            is_partial,
             has_directory: self.has_directory,
             run: Arc::clone(self.run),
-            dir: self.dir.clone(),
-            test_dir,
-            config,
-            places,
+            dir: self.dir,
+            test_dir: self.test_dir,
+            config: self.config,
+            places: self.places,
         };
         suite
-            .check_settings(&text)
-            .map_err(|problem| problem.located(shown(self.root, &file), &text))?;
+            .check_settings(&self.text)
+            .map_err(|problem| problem.located(&file, &self.text))?;
         Ok(Opened {
             suite: Some(Box::new(Arc::new(suite))),
             status,
@@ -403,19 +446,21 @@ impl CustomOpening<'_> {
             ..Opened::default()
         })
     }
+}
 
+impl CustomOpening<'_> {
     /// Looks up the program of a command for tests.
     ///
     /// # Errors
     /// A placeholder without a value.
-    fn command(&self, command: &Template, places: &SuitePlaces) -> Result<TestCommand, Hole> {
+    fn command(&self, command: &Template) -> Result<TestCommand, Hole> {
         let (first, args) = command.clone().split_first();
         // A placeholder of the suite that has no value here has none for any test.
-        args.fill(places)?;
+        args.fill(&self.places)?;
         let program = if first.varies_by_test() {
             TestProgram::OfTest(first)
         } else {
-            TestProgram::Shared(self.program(&first, places)?)
+            TestProgram::Shared(self.program(&first)?)
         };
         Ok(TestCommand { program, args })
     }
@@ -424,16 +469,12 @@ impl CustomOpening<'_> {
     ///
     /// # Errors
     /// A placeholder without a value.
-    fn setup(
-        &self,
-        command: Template,
-        config: &Config,
-        places: &SuitePlaces,
-    ) -> Result<SetupCommand, Hole> {
+    fn setup(&self, command: Template) -> Result<SetupCommand, Hole> {
+        let config = &self.config;
         let (first, rest) = command.split_first();
         Ok(SetupCommand {
-            program: self.program(&first, places)?,
-            args: rest.fill(places)?,
+            program: self.program(&first)?,
+            args: rest.fill(&self.places)?,
             env: config.env.clone(),
             unset_env: config.unset_env.clone(),
             timeout: config.setup_timeout,
@@ -444,12 +485,12 @@ impl CustomOpening<'_> {
     ///
     /// # Errors
     /// A placeholder without a value.
-    fn service(&self, config: &Config, places: &SuitePlaces) -> Result<Option<Service>, Hole> {
-        let Some((template, ports)) = config.service.clone() else {
+    fn service(&self) -> Result<Option<Service>, Hole> {
+        let Some((template, ports)) = self.config.service.clone() else {
             return Ok(None);
         };
         let (first, _) = template.clone().split_first();
-        let mut command = self.setup(template, config, places)?;
+        let mut command = self.setup(template)?;
         // A server needs the libraries of its machine, so it is not sent as an engine is.
         if let Some(name) = first
             .text()
@@ -465,16 +506,16 @@ impl CustomOpening<'_> {
     }
 
     /// Reads `NAME.status`, if it exists. It uses the language of newer trees, even in an old tree.
-    fn status(&self) -> Result<StatusFile, OpenError> {
+    fn status(&self, reading: Reading<'_>) -> Result<StatusFile, OpenError> {
         let path = self.dir.path().join(format!("{}.status", self.name));
         let reading = Reading {
             vocabulary: Vocabulary::Modern,
             syntax: Syntax::Python,
             keywords: None,
-            ..self.reading
+            ..reading
         };
-        match text_if_there(self.root, &path)? {
-            Some(text) => Ok(StatusFile::read(shown(self.root, &path), &text, reading)?),
+        match text_if_there(self.run.root(), &path)? {
+            Some(text) => Ok(StatusFile::read(self.run.relative(&path), &text, reading)?),
             None => Ok(StatusFile::default()),
         }
     }
@@ -483,18 +524,19 @@ impl CustomOpening<'_> {
     fn expect_file(
         &self,
         naming: Naming,
+        reading: Reading<'_>,
         setup: &dyn Fn(&str, &OneOrMany) -> Result<SetupCommand, Problem>,
     ) -> Result<Option<EntryFile>, OpenError> {
         let path = self.dir.path().join(format!("{}.expect.toml", self.name));
-        let Some(text) = text_if_there(self.root, &path)? else {
+        let Some(text) = text_if_there(self.run.root(), &path)? else {
             return Ok(None);
         };
         let setup = |command: &OneOrMany| setup(&text, command);
         Ok(Some(table::read(
-            shown(self.root, &path),
+            self.run.relative(&path),
             &text,
             naming,
-            self.reading,
+            reading,
             &setup,
         )?))
     }

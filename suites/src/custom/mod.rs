@@ -14,6 +14,7 @@ pub mod golden;
 mod keys;
 mod loader;
 mod patterns;
+mod records;
 mod suite;
 pub mod template;
 

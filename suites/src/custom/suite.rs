@@ -1,5 +1,6 @@
 //! An open suite that its own `suite.toml` describes.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -9,11 +10,12 @@ use flotilla_os::PathExt;
 use super::case::{CustomPrepared, absent_inputs, input};
 use super::config::{Config, Override};
 use super::find::CustomTest;
+use super::records::{RecordRef, Records};
 use super::template::{Hole, SuitePlaces, Template, Values};
 use crate::files::select::NameFilter;
 use crate::kind::{
-    Bound, EMPTY, Engine, FileError, Layout, Needs, PreparedTest, RunFacts, Source, SuiteInfo,
-    SuiteKind, TestError, TestKey, TestRef, VariantChoice,
+    Bound, EMPTY, Engine, Layout, Needs, PreparedTest, RunFacts, Source, SuiteInfo, SuiteKind,
+    TestError, TestKey, TestRef, VariantChoice,
 };
 use crate::kit::error::ReadError;
 use crate::kit::place::Place;
@@ -32,6 +34,10 @@ pub struct CustomSuite {
     pub test_dir: Place,
     /// The tests; a [`TestKey`] is an index into them.
     pub listed: Vec<CustomTest>,
+    /// Their records, if they have any.
+    pub records: Records,
+    /// True if tests may be missing that the user has not selected.
+    pub is_partial: bool,
     /// The command of the tests.
     pub command: TestCommand,
     /// The command of each of the [overrides](Config::overrides) that has one.
@@ -87,6 +93,7 @@ impl CustomSuite {
             }
         }
         programs.extend(&self.engine);
+        programs.extend(BTreeSet::from_iter(self.records.programs.values()));
         programs
     }
 
@@ -134,7 +141,10 @@ impl CustomSuite {
                 "this table matches the file of no test",
             ));
         }
-        if config.stdin.is_some() && !self.listed.iter().any(|test| input(self, test).is_some()) {
+        if config.stdin.is_some()
+            && !self.is_partial
+            && !self.listed.iter().any(|test| input(self, test).is_some())
+        {
             return Err(Problem::new(place_of("stdin"), "no test has this file"));
         }
         if self.service.is_none() && self.commands().any(|command| command.args.has(Hole::Port)) {
@@ -164,6 +174,9 @@ impl CustomSuite {
     /// # Errors
     /// A path of this machine in a command.
     pub fn check_portable(&self) -> Result<(), Bound> {
+        if let Some(path) = &self.records.outside {
+            return Err(Bound::Argument(path.clone()));
+        }
         let outside = |arg: &Arg| match arg {
             // The engine is sent to the other machine, but its path is adapted only where it is the program of a
             // command.
@@ -204,7 +217,9 @@ impl SuiteKind for Arc<CustomSuite> {
             has_setup: !self.setups.is_empty(),
             keeps_lang: true,
             looks_in_path: true,
-            omits_variant: self.run.rules.layout == Layout::Plain,
+            omits_variant: self.run.rules.layout == Layout::Plain
+                && (!self.config.variants || self.run.variants.all.len() == 1),
+            is_partial: self.is_partial,
             skipped: self.run.build.skips_other_suites(),
             // A `suite.toml` may describe one of V8's suites anew.
             may_lack_data: true,
@@ -230,8 +245,25 @@ impl SuiteKind for Arc<CustomSuite> {
     }
 
     fn prepare(&self, test: TestRef<'_>) -> Result<Box<dyn PreparedTest>, TestError> {
-        let listed = self.test(test.key).ok_or(FileError::NoSuchTest)?;
-        Ok(Box::new(CustomPrepared::read(self, test.key, listed)?))
+        Ok(Box::new(CustomPrepared::read(self, test.key)?))
+    }
+
+    fn variants_of(&self, test: TestKey) -> Option<Vec<&str>> {
+        let records = &self.test(test)?.records;
+        let names_any = records.iter().any(|record| record.variant.is_some());
+        names_any.then(|| records.iter().map(RecordRef::variant_or_default).collect())
+    }
+
+    fn runs(&self, test: TestKey, program: &Program) -> bool {
+        let Some(test) = self.test(test).filter(|test| !test.records.is_empty()) else {
+            return true;
+        };
+        let mut records = test
+            .records
+            .iter()
+            .flat_map(|record| self.records.get(record));
+        self.engine.as_ref() == Some(program)
+            || records.any(|record| self.records.programs[&record.command[0]] == *program)
     }
 
     fn needs(&self, suite: &str, _: &NameFilter) -> Result<Needs, Bound> {

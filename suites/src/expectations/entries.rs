@@ -4,7 +4,6 @@ use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::SubtestRule;
-use flotilla_messages::nearest::{hint, nearest};
 use flotilla_messages::subtests::WPT;
 
 use super::file::StatusFile;
@@ -191,9 +190,8 @@ pub struct EntryFile {
 }
 
 impl EntryFile {
-    /// Finds the variants that entries name among those of the tree (`all`) and of the run (`selected`). An entry for a
-    /// variant that is not selected applies to no test; one for an unknown variant is a warning.
-    pub fn find_variants(&mut self, all: &[&str], selected: &[&str]) {
+    /// Finds the variants that entries name among those of the run. An entry for another variant applies to no test.
+    pub fn find_variants(&mut self, selected: &[&str]) {
         for entry in &mut self.entries {
             let Some(name) = &entry.variant_name else {
                 continue;
@@ -204,12 +202,6 @@ impl EntryFile {
                     .position(|variant| variant == name)
                     .unwrap_or(usize::MAX),
             );
-            if !all.contains(&name.as_str()) {
-                let near = hint(nearest(name, all.iter().copied()));
-                let place = format!("{}:{}", self.path.display(), entry.line);
-                self.warnings
-                    .push(format!("{place}: unknown variant '{name}'{near}"));
-            }
         }
     }
 

@@ -170,13 +170,14 @@ impl Expectations {
         flags
     }
 
-    /// Returns what the layers expect of the subtests of a test, the lowest first.
-    pub fn subtest_rules(&self, test: Subject<'_>) -> Vec<SubtestRule> {
+    /// Returns what the layers expect of the subtests of a test in one variant, the lowest first.
+    pub fn subtest_rules(&self, test: Subject<'_>, variant: Option<usize>) -> Vec<SubtestRule> {
         let mut rules = Vec::new();
+        let part = variant.map(|variant| (variant, false));
         for layer in self.layers.iter().filter(|layer| layer.has_subtests()) {
-            let mut entries: Vec<&Entry> = layer.matching(test, None).collect();
-            // A line about this test alone overrides those about many, wherever it stands.
-            entries.sort_by_key(|entry| (!entry.is_pattern(), entry.line));
+            let mut entries: Vec<&Entry> = layer.matching(test, part).collect();
+            // A line about this test alone, or about one variant, overrides more general ones, wherever it stands.
+            entries.sort_by_key(|entry| (!entry.is_pattern(), entry.variant.is_some(), entry.line));
             rules.extend(entries.iter().filter_map(|entry| entry.subtests.clone()));
         }
         rules

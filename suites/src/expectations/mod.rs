@@ -150,7 +150,7 @@ pub(crate) fn read_given(
         }
         Form::Table => table::read(path, text, naming, reading, &table::no_setup),
         Form::Plain => plain::read(path, text, naming).map(|mut file| {
-            file.find_variants(reading.all_variants, reading.selected);
+            file.find_variants(reading.selected);
             EntryFile {
                 plain: true,
                 is_imported: name == QUICKJS_ERRORS,

@@ -35,7 +35,7 @@ const MODES: [(&str, Half); 3] = [
 ];
 
 /// Returns the set that a word of a list or a table stands for, whichever version accepts it. Case is ignored.
-pub(super) fn word(word: &str) -> Option<Outcomes> {
+pub fn word(word: &str) -> Option<Outcomes> {
     match word.to_ascii_uppercase().as_str() {
         "PASS_OR_FAIL" | "FLAKY" => Some(Outcomes::PASS | Outcomes::FAIL),
         word => Outcomes::from_name(word),
@@ -43,7 +43,7 @@ pub(super) fn word(word: &str) -> Option<Outcomes> {
 }
 
 /// Returns the error message for an unknown word, with the nearest known word and a list of all words.
-pub(super) fn unknown_word(word: &str) -> String {
+pub fn unknown_word(word: &str) -> String {
     let known: Vec<&str> = Outcomes::words().chain(["PASS_OR_FAIL"]).collect();
     let near = nearest(word, known.iter().copied());
     format!(
@@ -198,12 +198,6 @@ fn entry(line: &str, number: usize) -> Result<Option<Entry>, Problem> {
 
 /// Adds what a line says after the name, which ends at the byte offset `after`.
 fn with_rest(mut entry: Entry, line: &str, after: usize) -> Result<Entry, Problem> {
-    if let Some(SubtestLine { mut rule, .. }) = subtests::read(line, after)? {
-        // Of many files, only some may have such a subtest.
-        rule.must_match &= !entry.is_pattern();
-        entry.subtests = Some(rule);
-        return Ok(entry);
-    }
     let mut start = after;
     if let Some((variation, end)) = variation(line, after)? {
         let (variant, mode) = variation.split_once(',').unwrap_or((variation, ""));
@@ -214,6 +208,12 @@ fn with_rest(mut entry: Entry, line: &str, after: usize) -> Result<Entry, Proble
             Half::Strict
         });
         start = end;
+    }
+    if let Some(SubtestLine { mut rule, .. }) = subtests::read(line, start)? {
+        // Of many files, only some may have such a subtest.
+        rule.must_match &= !entry.is_pattern();
+        entry.subtests = Some(rule);
+        return Ok(entry);
     }
     with_outcomes(entry, words(&line[start..]))
         .map_err(|problem| Problem::new(start + problem.at, problem.message))
@@ -252,13 +252,18 @@ pub fn name_in(line: &str) -> Option<&str> {
     }
 }
 
+/// Returns the beginning of a line, up to the end of its name or of the variant after that.
+pub fn name_and_variant_in(line: &str) -> Option<&str> {
+    let name = name_in(line).filter(|name| reported(name).is_none())?;
+    let after = line.len() - line.trim_start().len() + name.len();
+    let end = variation(line, after).ok()?.map_or(after, |(_, end)| end);
+    Some(&line[..end])
+}
+
 /// Replaces the outcomes in a line of a list. Everything else stays: other words such as SLOW, the comment, blanks.
 /// `None` if the line has no place for outcomes.
 pub fn with_new_outcomes(line: &str, outcomes: &str) -> Option<String> {
-    let name = name_in(line).filter(|name| reported(name).is_none())?;
-    let after = line.len() - line.trim_start().len() + name.len();
-    let after = variation(line, after).ok()?.map_or(after, |(_, end)| end);
-    let (name, rest) = line.split_at(after);
+    let (name, rest) = line.split_at(name_and_variant_in(line)?.len());
     let stays = |part: &&str| {
         !part.is_empty() && !word(part).is_some_and(|set| set.has(Outcomes::DECIDING))
     };

@@ -108,15 +108,18 @@ pub fn no_setup(command: &OneOrMany) -> Result<SetupCommand, Problem> {
 /// # Errors
 /// A value that is not more than 0.
 pub fn seconds(value: &Spanned<f64>) -> Result<Duration, Problem> {
-    let limit = Duration::try_from_secs_f64(*value.get_ref())
-        .ok()
-        .filter(|limit| !limit.is_zero());
-    limit.ok_or_else(|| {
-        Problem::new(
-            value.span().start,
-            "expected a number of seconds, more than 0",
-        )
-    })
+    time_limit(*value.get_ref()).map_err(|message| Problem::new(value.span().start, message))
+}
+
+/// As [`seconds`], for a value without a position.
+///
+/// # Errors
+/// A value that is not more than 0.
+pub fn time_limit(seconds: f64) -> Result<Duration, &'static str> {
+    match Duration::try_from_secs_f64(seconds) {
+        Ok(limit) if !limit.is_zero() => Ok(limit),
+        _ => Err("expected a number of seconds, more than 0"),
+    }
 }
 
 /// A file that contains only `[[expect]]` tables.

@@ -120,6 +120,19 @@ impl ListedBy {
         listings: &Listings,
         read: impl FnOnce(&[u8]) -> Result<Vec<String>, ListError>,
     ) -> Result<Vec<String>, ListError> {
+        let output = self.output(listings, MAX_OUTPUT)?;
+        let names = read(&output.stdout)?;
+        if names.is_empty() {
+            return Err(ListError::Nothing(printed(&output)));
+        }
+        Ok(names)
+    }
+
+    /// Runs the command until it succeeds. It may print `max_output` bytes.
+    ///
+    /// # Errors
+    /// [`ListError`]
+    pub fn output(self, listings: &Listings, max_output: usize) -> Result<ListOutput, ListError> {
         let begun = Instant::now();
         let (timeout, limit) = listings.limit(begun);
         let mut command = ListCommand {
@@ -127,14 +140,14 @@ impl ListedBy {
             env: self.env,
             unset_env: self.unset,
             timeout,
-            max_output: MAX_OUTPUT,
+            max_output,
         };
         let mut attempt = 0;
-        let output = loop {
+        loop {
             attempt += 1;
             let output = listings.run(&command)?;
-            let Some(error) = ListError::from_output(&output, MAX_OUTPUT, &limit, printed) else {
-                break output;
+            let Some(error) = ListError::from_output(&output, max_output, &limit, printed) else {
+                return Ok(output);
             };
             // All attempts share the time limit.
             command.timeout = timeout.saturating_sub(begun.elapsed());
@@ -142,12 +155,6 @@ impl ListedBy {
             if !is_worth_repeating || attempt == ATTEMPTS || command.timeout.is_zero() {
                 return Err(error);
             }
-        };
-        let names = read(&output.stdout)?;
-        if names.is_empty() {
-            Err(ListError::Nothing(printed(&output)))
-        } else {
-            Ok(names)
         }
     }
 }
@@ -223,7 +230,7 @@ fn text(name: &str, is_escaped: bool) -> Result<String, ListError> {
 }
 
 /// Formats the command's output as indented lines below a message.
-fn printed(output: &ListOutput) -> String {
+pub fn printed(output: &ListOutput) -> String {
     let (bytes, lines) = SHOWN;
     let mut shown = String::new();
     for (what, stream) in [("stdout", &output.stdout), ("stderr", &output.stderr)] {

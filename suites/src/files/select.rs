@@ -210,23 +210,20 @@ impl NameFilter {
         taken
     }
 
+    /// Returns texts of which each matching name begins with one. An empty one stands for all tests.
+    pub fn prefixes(&self) -> impl Iterator<Item = &str> {
+        let takes_any = self.takes_all() || !self.components.is_empty();
+        let below = self.below.iter().map(|(dir, _)| dir);
+        let starts = self.globs.iter().map(|own| &own.start);
+        let all = self.exact.keys().chain(below).chain(starts);
+        all.map(String::as_str).chain(takes_any.then_some(""))
+    }
+
     /// Returns directories, with `/` between components, that contain every test that can match. One may lie in
     /// another, and an empty one stands for all tests.
     pub fn directories(&self) -> impl Iterator<Item = &str> {
-        let of_name = |name: &'_ str| name.rfind('/').unwrap_or(0);
-        let exact = self.exact.keys().map(move |name| &name[..of_name(name)]);
-        let globs = self
-            .globs
-            .iter()
-            .map(move |own| &own.start[..of_name(&own.start)]);
-        let below = self.below.iter().map(|(dir, _)| dir.trim_end_matches('/'));
-        self.all
-            .iter()
-            .chain(self.components.iter().map(|(_, i)| i))
-            .map(|_| "")
-            .chain(exact)
-            .chain(below)
-            .chain(globs)
+        self.prefixes()
+            .map(|start| &start[..start.rfind('/').unwrap_or(0)])
     }
 
     /// True if tests whose names begin with `prefix` can match.

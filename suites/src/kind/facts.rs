@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::case::normalize;
 use flotilla_messages::nearest::nearest;
+use flotilla_messages::untrusted::is_harmful;
 use flotilla_messages::{Arg, CrashRule, Program, System};
 use flotilla_os::ReadRoot;
 
@@ -15,6 +16,9 @@ use crate::kit::owned;
 
 /// The variant that every tree has, and the group of suites that runs if none is named.
 pub const DEFAULT: &str = "default";
+
+/// The alias for all variants.
+pub const EXHAUSTIVE: &str = "exhaustive";
 
 /// Names with lists of strings, in source order.
 pub type Lists = Vec<(String, Vec<String>)>;
@@ -78,6 +82,43 @@ impl RunFacts {
             keywords: None,
             quiet_variables: Vec::new(),
         })
+    }
+
+    /// Adds the variants of `[variant-flags]` to those of the layout.
+    ///
+    /// # Errors
+    /// A name is invalid, or is already taken.
+    pub fn with_variant_flags(mut self) -> Result<Self, OpenError> {
+        let Variants { all, aliases, .. } = &mut self.variants;
+        for (name, flags) in &self.options.select.variant_flags {
+            let invalid = |reason| OpenError::Option {
+                option: "[variant-flags]",
+                value: name.clone(),
+                reason,
+            };
+            let variant = Variant {
+                name: name.clone(),
+                flags: flags.clone(),
+            };
+            check_variant_name(name).map_err(invalid)?;
+            if all.contains(&variant) {
+                continue;
+            }
+            if all.iter().any(|other| other.name == *name)
+                || aliases.iter().any(|(alias, _)| alias == name)
+            {
+                return Err(invalid("this name is built in; choose another one".into()));
+            }
+            all.push(variant);
+            if let Some((_, members)) = aliases.iter_mut().find(|(alias, _)| alias == EXHAUSTIVE) {
+                members.push(name.clone());
+            }
+            // Conditions can then say `variant == ion`, unless the name already means something else.
+            if self.build.variables.get(name).is_none() {
+                self.build.variables.set(name, name.as_str());
+            }
+        }
+        Ok(self)
     }
 
     /// Returns the tree's root.
@@ -331,6 +372,22 @@ pub struct Variant {
     pub flags: Vec<String>,
 }
 
+/// Checks that a name can be typed in `--variants` and written in a list of known failures.
+///
+/// # Errors
+/// The message for the user.
+pub fn check_variant_name(name: &str) -> Result<(), String> {
+    if name.is_empty()
+        || name.contains(|c: char| c.is_whitespace() || is_harmful(c) || ",()".contains(c))
+    {
+        return Err(
+            "the name of a variant must not be empty, or contain whitespace, commas or parentheses"
+                .into(),
+        );
+    }
+    Ok(())
+}
+
 /// The variants of a tree.
 #[derive(Debug, Default)]
 pub struct Variants {
@@ -353,7 +410,7 @@ pub struct Variants {
 impl Variants {
     /// Returns the variant `default` alone. The usual aliases all stand for it, so that one command works in any tree.
     pub fn only_default() -> Self {
-        let aliases = ["dev", "more", "exhaustive", "extra"];
+        let aliases = ["dev", "more", EXHAUSTIVE, "extra"];
         Self {
             all: vec![Variant {
                 name: DEFAULT.into(),
@@ -375,11 +432,15 @@ impl Variants {
     }
 
     /// Returns the variants that a comma-separated list of names and aliases stands for, in the order they run. `None`
-    /// stands for `dev`.
+    /// stands for `dev`. The list may also contain the names in `of_tests`, which only some tests have.
     ///
     /// # Errors
     /// A name is neither a variant nor an alias, or the variants are unknown.
-    pub fn select(&self, list: Option<&str>) -> Result<Vec<Variant>, OpenError> {
+    pub fn select(
+        &self,
+        list: Option<&str>,
+        of_tests: &[String],
+    ) -> Result<Vec<Variant>, OpenError> {
         if self.are_unknown {
             return Err(OpenError::NoTables(self.doubts.clone()));
         }
@@ -397,7 +458,8 @@ impl Variants {
                 None => wanted.push(name),
             }
         }
-        let names = self.names();
+        let mut names = self.names();
+        names.extend(of_tests.iter().map(String::as_str));
         if let Some(unknown) = wanted.iter().find(|wanted| !names.contains(wanted)) {
             let aliases: Vec<&str> = self
                 .aliases

@@ -13,7 +13,7 @@ use std::{fmt, fs};
 
 use crate::expectations::{EntryFile, Reading, StatusFile};
 use crate::files::python::PythonScript;
-use crate::files::select::{Pattern, Selector};
+use crate::files::select::{NameFilter, Pattern, Selector};
 use crate::kit::error::OpenError;
 use crate::kit::place::Place;
 
@@ -22,8 +22,8 @@ mod own_test;
 mod suite;
 
 pub use facts::{
-    Build, Conventions, DEFAULT, Layout, Lists, Mode, RunFacts, TreeRules, Variant, Variants,
-    program_at,
+    Build, Conventions, DEFAULT, EXHAUSTIVE, Layout, Lists, Mode, RunFacts, TreeRules, Variant,
+    Variants, check_variant_name, program_at,
 };
 pub use own_test::{OwnTest, portable_arg};
 pub use suite::{
@@ -84,8 +84,29 @@ pub struct Typed<'a> {
     pub is_name: bool,
 }
 
-/// A function that opens a suite.
-pub type Open<'a> = Box<dyn FnOnce(&Opening<'_>) -> Result<Opened, OpenError> + 'a>;
+/// Opens a suite. Most kinds need only a function for that.
+pub trait Open {
+    /// Returns the variants that the suite's tests name themselves. This is called first, because expectations are read for
+    /// the variants of the run. Only the tests that `filter` matches need to be looked at.
+    ///
+    /// # Errors
+    /// The tests cannot be listed.
+    fn named_variants(&mut self, _filter: &NameFilter) -> Result<Vec<String>, OpenError> {
+        Ok(Vec::new())
+    }
+
+    /// Opens the suite.
+    ///
+    /// # Errors
+    /// An invalid file of the suite, or a failure to list its tests.
+    fn open(self: Box<Self>, opening: &Opening<'_>) -> Result<Opened, OpenError>;
+}
+
+impl<F: FnOnce(&Opening<'_>) -> Result<Opened, OpenError>> Open for F {
+    fn open(self: Box<Self>, opening: &Opening<'_>) -> Result<Opened, OpenError> {
+        self(opening)
+    }
+}
 
 /// A suite that was requested, before it is opened.
 pub struct Candidate<'a> {
@@ -98,7 +119,7 @@ pub struct Candidate<'a> {
     /// A variant in which the tests run even if it is not selected.
     pub also: Option<String>,
     /// Opens the suite.
-    pub open: Open<'a>,
+    pub open: Box<dyn Open + 'a>,
 }
 
 impl fmt::Debug for Candidate<'_> {

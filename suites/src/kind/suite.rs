@@ -7,10 +7,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use flotilla_messages::{
-    Arg, Expectation, Judge, Labels, Program, SubtestRule, TestCase, TestName, Trial,
+    Arg, Expectation, Judge, Labels, Outcome, Program, SubtestExpectation, SubtestRule, TestCase,
+    TestName, Trial,
 };
 
-use super::{OwnTest, RunFacts};
+use super::{DEFAULT, OwnTest, RunFacts};
 use crate::expectations::Outcomes;
 use crate::files::select::NameFilter;
 use crate::kit::cause::Cause;
@@ -39,6 +40,11 @@ pub trait SuiteKind: fmt::Debug + Send + Sync {
     /// Returns whether a test runs `program`, one of [`SuiteInfo::programs`].
     fn runs(&self, _test: TestKey, _program: &Program) -> bool {
         true
+    }
+
+    /// Returns the variants of a test that names its own. It runs in these, and in no others.
+    fn variants_of(&self, _test: TestKey) -> Option<Vec<&str>> {
+        None
     }
 
     /// Returns the file of a test, in a suite where files that differ only in their extension are tests of one name.
@@ -102,6 +108,8 @@ pub struct SuiteInfo {
     pub scoring: Option<Scoring>,
     /// Why none of the tests run on this build, if so. They are then listed as skipped.
     pub skipped: Option<&'static str>,
+    /// Whether tests that the user has not selected may be missing from [`SuiteKind::tests`].
+    pub is_partial: bool,
     /// Whether any test has a setup command.
     pub has_setup: bool,
     /// Whether the tests are [serial](TestCase::serial).
@@ -290,6 +298,16 @@ pub struct VariantChoice {
     pub also: Option<usize>,
 }
 
+impl VariantChoice {
+    /// Returns the choice of a suite whose tests take no flags of variants.
+    pub fn only_default() -> Self {
+        Self {
+            only: vec![DEFAULT.into()],
+            ..Self::default()
+        }
+    }
+}
+
 /// How the [`Labels`] of a suite's tests are summed up into a score of conformance.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Scoring {
@@ -390,6 +408,22 @@ impl CaseContext<'_> {
     /// contradictions.
     pub fn expectation(&self, flags: Option<TestFlags<'_>>) -> Expectation {
         (self.expects)(flags)
+    }
+
+    /// Returns what is expected of the subtests. Removes FAIL from `expectation`, where it would excuse every new failure
+    /// among them.
+    pub fn expect_subtests(&self, expectation: &mut Expectation) -> SubtestExpectation {
+        if expectation.allows(Outcome::Fail) {
+            let outcomes = &mut expectation.outcomes;
+            outcomes.retain(|outcome| !matches!(outcome, Outcome::Pass | Outcome::Fail));
+            outcomes.insert(0, Outcome::Pass);
+            let reason = expectation.reason.get_or_insert_default();
+            reason.push_str(" For a file with subtests, list those instead.");
+        }
+        SubtestExpectation {
+            rules: self.subtest_rules.clone(),
+            process: expectation.outcomes.clone(),
+        }
     }
 
     /// Returns the factor for the time limit that follows from the test's being slow or not.

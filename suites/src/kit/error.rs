@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::listing::StartError;
 use flotilla_messages::nearest::hint;
+use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::{Exit, ExitCode, ListOutput, with_bytes_shown};
 
 use crate::syntax::filter::FilterError;
@@ -411,6 +412,14 @@ pub enum ListError {
     /// A name contains bytes that are not UTF-8.
     #[error("the name {0} is not UTF-8")]
     NotText(String),
+    /// A record of a test is invalid.
+    #[error("line {line} of its output: {}", untrusted_text(message, LONG))]
+    Record {
+        /// The line, from 1.
+        line: usize,
+        /// What is wrong with it.
+        message: String,
+    },
     /// The program named no test.
     #[error("it lists no tests{0}")]
     Nothing(String),
@@ -525,7 +534,8 @@ pub enum ProbeError {
     Hangs(u64),
     /// The shell has failed on a script without errors. The text is its output, on lines of its own.
     #[error(
-        "it ended with {0} on a script that only prints some lines, with print() or else console.log(){1}"
+        "it ended with {0} on a script that only prints some lines, with print() or else console.log(){1}\n    \
+         if it needs other arguments before the file, pass them with --extra-flags"
     )]
     Fails(Exit, String),
     /// The shell has ended well without running the script.

@@ -1,5 +1,6 @@
 //! The options that users pass to choose suites and tests, and those that only one kind of suite has.
 
+use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 use std::path::PathBuf;
 
@@ -67,6 +68,11 @@ option_group! {
         /// exhaustive stand for several variants [default: dev].
         #[arg(long, value_name = "LIST")]
         pub variants: Option<String> [clears "no-variants" "exhaustive-variants", selects],
+
+        /// Further variants: each name with its flags for the engine. --variants selects them for test262, WPT and the suites
+        /// with variants = true.
+        #[arg(skip)]
+        pub variant_flags: BTreeMap<String, Vec<String>> [key_only],
 
         /// What to do with tests marked SLOW [default: dontcare].
         #[arg(long, value_name = "run|skip|dontcare")]

@@ -14,7 +14,7 @@ use super::testcfg::{NodeTest, SuiteClass, Testcfg};
 use crate::files::select::NameFilter;
 use crate::kind::{
     Bound, CaseContext, Engine, FileError, Needs, OwnTest, PreparedTest, Scoring, Source,
-    SuiteInfo, SuiteKind, TestError, TestFile, TestKey, TestRef,
+    SuiteInfo, SuiteKind, TestError, TestFile, TestKey, TestRef, VariantChoice,
 };
 use crate::kit::error::ReadError;
 use crate::kit::option_groups::NodeOptions;
@@ -146,6 +146,7 @@ impl SuiteKind for Arc<NodeSuite> {
         let lacks_terminal =
             System::HOST == System::Windows && self.config.class == SuiteClass::Terminal;
         SuiteInfo {
+            variants: VariantChoice::only_default(),
             programs: vec![self.checkout.program.clone()],
             directories: vec![self.dir.path().to_owned()],
             options: [keys::<NodeOptions>(), vec!["host".into()]].concat(),

@@ -200,7 +200,7 @@ impl Loader for NodeTree {
             dir,
             needs_build: false,
             also: None,
-            open: Box::new(|opening| self.open(opening)),
+            open: Box::new(|opening: &Opening<'_>| self.open(opening)),
         })
     }
 }
@@ -372,11 +372,12 @@ pub fn facts(options: Options) -> Result<RunFacts, OpenError> {
         has_product: release.is_some(),
         ..TreeRules::new(Layout::Node, NODE, TIMEOUT)
     };
-    Ok(RunFacts {
+    let facts = RunFacts {
         groups: vec![(DEFAULT.into(), by_default)],
         version: release.or(Some("Node.js".into())),
         ..RunFacts::new(options, rules, build)?
-    })
+    };
+    facts.with_variant_flags()
 }
 
 /// Returns the names of the suites in a directory, sorted. Those with a `suite.toml` count too.

@@ -202,7 +202,8 @@ impl<'a> Instance<'a> {
             name: test.name.into(),
             variant: self.variant_name().unwrap_or_default().into(),
             detail: detail.map(String::from),
-            is_only_variant: test.suite.info.omits_variant,
+            is_only_variant: test.suite.info.omits_variant
+                && test.suite.kind.variants_of(test.key).is_none(),
         }
     }
 
@@ -467,7 +468,10 @@ impl<'a> Instance<'a> {
             id: self.stable_id(),
             variant_flags: self.variant_flags(),
             status_flags: self.status_flags(),
-            subtest_rules: test.suite.status.subtest_rules(test.subject()),
+            subtest_rules: test
+                .suite
+                .status
+                .subtest_rules(test.subject(), self.key.variant),
             outcomes: self.outcomes,
             slow: test.tree.is_slow(self.outcomes),
             strict: self.key.strict,

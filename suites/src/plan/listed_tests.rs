@@ -163,7 +163,9 @@ impl ListedEntry {
 /// Returns all variants and modes in which a test can run, whether selected or not.
 fn parts(test: Test<'_>) -> BTreeSet<TestPart> {
     let only = &test.suite.info.variants.only;
-    let variants = if test.outcomes.has(Outcomes::NO_VARIANTS) {
+    let variants = if let Some(own) = test.suite.kind.variants_of(test.key) {
+        own
+    } else if test.outcomes.has(Outcomes::NO_VARIANTS) {
         vec![DEFAULT]
     } else if only.is_empty() {
         test.tree.run.variants.names()

@@ -17,7 +17,10 @@ use super::unused::{file_warnings, other_suites};
 use crate::expectations::entries::Layer;
 use crate::expectations::{EntryFile, Expectations, Purpose, Reading, read_given};
 use crate::files::select::{NameFilter, Origin, Pattern, Selector};
-use crate::kind::{Candidate, DEFAULT, Missing, Opening, RunFacts, UnknownCode, Variant};
+use crate::kind::{
+    Candidate, DEFAULT, EXHAUSTIVE, Layout, Missing, Opening, RunFacts, UnknownCode, Variant,
+    VariantChoice,
+};
 use crate::kit::error::OpenError;
 use crate::kit::option_groups::SuiteOptions;
 use crate::kit::options::Options;
@@ -31,7 +34,6 @@ impl Tree {
     pub fn open(options: Options) -> Result<Self, OpenError> {
         let project = Project::read(options)?;
         let run = Arc::clone(&project.run);
-        let selected = selected_variants(&run)?;
         let mut notes = Notes {
             warnings: project.warnings.clone(),
             ..Notes::default()
@@ -58,15 +60,23 @@ impl Tree {
         notes.add_unsupported(unsupported, &run);
         let mut narrowing = Narrowing::new(&run, exclusions, &known)?;
         chosen.retain(|suite| narrowing.may_leave(&suite.name));
+        let mut of_tests = Vec::new();
+        for suite in &mut chosen {
+            let filter = NameFilter::new(selectors_of(&selectors, &suite.name));
+            of_tests.extend(suite.open.named_variants(&filter)?);
+        }
+        let selected = selected_variants(&run, &of_tests)?;
         if chosen.is_empty() {
             return Err(narrowing.no_suite_left(&run.options, &names(&selected)));
         }
 
         // Expectations are evaluated for each variant while they are read, so all variants of the run must be known by now.
-        let variants = with_those_of_suites(&selected, &chosen, &run);
+        let variants = with_those_of_suites(&selected, &chosen, &of_tests, &run)?;
+        let mut all_variants = run.variants.names();
+        all_variants.extend(of_tests.iter().map(String::as_str));
         let reading = Reading {
             variables: &run.build.variables,
-            all_variants: &run.variants.names(),
+            all_variants: &all_variants,
             selected: &names(&variants),
             vocabulary: run.rules.vocabulary,
             syntax: run.rules.syntax,
@@ -106,12 +116,22 @@ impl Tree {
             .iter()
             .all(|selector| selector.pattern == Pattern::All);
         for file in &given {
-            warnings.extend(file_warnings(file, &suites, &directories));
+            warnings.extend(file_warnings(file, &suites, &directories, &all_variants));
             if are_suites_whole {
                 warnings.extend(other_suites(file, &suites, &known));
             }
         }
         for suite in &suites {
+            if run.rules.layout == Layout::Plain
+                && suite.info.variants == VariantChoice::only_default()
+                && of_tests.is_empty()
+                && !names(&selected).contains(&DEFAULT)
+            {
+                warnings.push(format!(
+                    "the suite {} runs only in the variant default, which is not selected",
+                    suite.name
+                ));
+            }
             not_understood.extend_from_slice(suite.status.own().not_understood());
         }
         gaps.not_understood = not_understood.len();
@@ -190,13 +210,8 @@ impl Opener<'_> {
         }: Candidate<'_>,
         notes: &mut Notes,
     ) -> Result<Option<Unsettled>, OpenError> {
-        let own = || {
-            self.selectors
-                .iter()
-                .enumerate()
-                .filter(|(_, selector)| selector.suite == name)
-        };
-        let opened = open(&Opening {
+        let own = || selectors_of(self.selectors, &name);
+        let opened = open.open(&Opening {
             name: &name,
             dir: Place::new(self.run.root(), &dir),
             reading: self.reading,
@@ -238,6 +253,15 @@ impl Opener<'_> {
             not_understood: opened.not_understood,
         }))
     }
+}
+
+/// Returns the selectors of a suite, with their indices.
+fn selectors_of<'a>(
+    all: &'a [Selector],
+    suite: &str,
+) -> impl Iterator<Item = (usize, &'a Selector)> {
+    let numbered = all.iter().enumerate();
+    numbered.filter(move |(_, selector)| selector.suite == suite)
 }
 
 /// A suite as we have read it, about which the tree's own runner may still have to be asked.
@@ -339,45 +363,66 @@ fn doubt_from(problems: &[String]) -> Option<String> {
         .map(|line| format!("{line}."))
 }
 
-/// Returns the selected variants, in the order they run.
+/// Returns the selected variants of the tree, in the order they run. `of_tests` are the names that tests have given.
 ///
 /// # Errors
-/// An unknown variant, or more variants than a case id can distinguish.
-fn selected_variants(run: &RunFacts) -> Result<Vec<Variant>, OpenError> {
+/// An unknown variant.
+fn selected_variants(run: &RunFacts, of_tests: &[String]) -> Result<Vec<Variant>, OpenError> {
     let list = if run.build.runs_default_only {
         Some(DEFAULT)
     } else {
         run.options.select.variants.as_deref()
     };
-    let variants = run.variants.select(list)?;
-    if variants.len() > InstanceKey::MAX_VARIANTS {
-        return Err(OpenError::Option {
-            option: "--variants",
-            value: list.unwrap_or_default().into(),
-            reason: format!("more than {} variants", InstanceKey::MAX_VARIANTS),
-        });
-    }
-    Ok(variants)
+    run.variants.select(list, of_tests)
 }
 
-/// Returns the selected variants, followed by those that suites run in even if they are not selected.
+/// Returns the selected variants, followed by those that only some suites or tests run in.
+///
+/// # Errors
+/// More variants than a case id can distinguish.
 fn with_those_of_suites(
     selected: &[Variant],
     suites: &[Candidate<'_>],
+    of_tests: &[String],
     run: &RunFacts,
-) -> Vec<Variant> {
+) -> Result<Vec<Variant>, OpenError> {
+    let list = run.options.select.variants.as_deref().unwrap_or(EXHAUSTIVE);
+    // A lister has chosen the variants of its tests, so all of them run unless the user names some.
+    let is_wanted = |name: &&String| {
+        list.split(',')
+            .any(|wanted| [name.as_str(), EXHAUSTIVE].contains(&wanted.trim()))
+    };
+    let also = suites.iter().filter_map(|suite| suite.also.as_ref());
     let mut variants = selected.to_vec();
-    for name in suites.iter().filter_map(|suite| suite.also.as_ref()) {
+    for name in also.chain(of_tests.iter().filter(is_wanted)) {
         let known = run
             .variants
             .all
             .iter()
             .find(|variant| variant.name == *name);
-        if let Some(variant) = known.filter(|variant| !variants.contains(variant)) {
-            variants.push(variant.clone());
+        let variant = match known {
+            Some(known) => known.clone(),
+            None if of_tests.contains(name) => Variant {
+                name: name.clone(),
+                flags: Vec::new(),
+            },
+            None => continue,
+        };
+        if !variants.contains(&variant) {
+            variants.push(variant);
+        }
+        if variants.len() > InstanceKey::MAX_VARIANTS {
+            break;
         }
     }
-    variants
+    if variants.len() > InstanceKey::MAX_VARIANTS {
+        return Err(OpenError::Option {
+            option: "--variants",
+            value: list.into(),
+            reason: format!("more than {} variants", InstanceKey::MAX_VARIANTS),
+        });
+    }
+    Ok(variants)
 }
 
 fn names(variants: &[Variant]) -> Vec<&str> {

@@ -402,7 +402,7 @@ impl Explained<'_> {
         let asked = tree
             .run
             .variants
-            .select(tree.run.options.select.variants.as_deref())
+            .select(tree.run.options.select.variants.as_deref(), &[])
             .unwrap_or_default();
         Cause::new(match is_selected {
             true if self.0.suite.answer.is_some() => {

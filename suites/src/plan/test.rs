@@ -158,9 +158,14 @@ impl<'a> Test<'a> {
     /// Returns the variants that the test runs in, as indices into those of the run.
     pub fn variants(self) -> impl Iterator<Item = usize> {
         let also = self.suite.info.variants.also;
+        let own = self.suite.kind.variants_of(self.key);
         (0..self.tree.variants.len()).filter(move |&index| {
+            let name = self.tree.variants[index].name.as_str();
+            if let Some(own) = &own {
+                return own.contains(&name);
+            }
             let is_wanted = index < self.tree.selected_variants || also == Some(index);
-            is_wanted && self.may_run_in(&self.tree.variants[index].name)
+            is_wanted && self.may_run_in(name)
         })
     }
 

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use flotilla_messages::nearest::{hint, nearest};
+
 use super::tree::{Suite, Tree};
 use crate::expectations::entries::{Layer, matches_nothing};
 use crate::expectations::{Entry, EntryFile, Outcomes, StatusFile};
@@ -36,14 +38,26 @@ impl Tree {
 }
 
 /// Returns the warnings about a file of `--expectations` that are shown without `--warn-unused`: the first thing in it that
-/// was not understood, and that most of its entries for the selected suites match no test.
+/// was not understood, the first variant that is not among `variants`, and that most of its entries for the selected suites match no test.
 pub fn file_warnings(
     file: &Arc<EntryFile>,
     suites: &[Suite],
     directories: &BTreeSet<String>,
+    variants: &[&str],
 ) -> Vec<String> {
     let mut warnings = Vec::from_iter(file.warnings.first().cloned());
     let elsewhere = elsewhere(file, suites, directories);
+    for (entry, is_elsewhere) in file.entries.iter().zip(&elsewhere) {
+        if let Some(name) = &entry.variant_name
+            && !is_elsewhere
+            && !variants.contains(&name.as_str())
+        {
+            let near = hint(nearest(name, variants.iter().copied()));
+            let place = format!("{}:{}", file.path.display(), entry.line);
+            warnings.push(format!("{place}: unknown variant '{name}'{near}"));
+            break;
+        }
+    }
     // These are counted like the unmatched ones, where an entry that holds for several variants is one.
     let all = file.unused(&elsewhere).len();
     if all < MIN_ENTRIES {
@@ -84,11 +98,13 @@ pub fn other_suites(file: &EntryFile, suites: &[Suite], known: &[String]) -> Opt
     ))
 }
 
-/// Returns for each entry whether it is about a suite that exists but is not selected. That suite may well have the test.
+/// Returns for each entry whether it is about a suite that exists, but is not selected or not listed in full. That suite may well have the test.
 fn elsewhere(file: &EntryFile, suites: &[Suite], directories: &BTreeSet<String>) -> Vec<bool> {
     let is_elsewhere = |entry: &Entry| {
         let about = |suite: &str| file.within(suite, entry).is_some();
-        !suites.iter().any(|suite| about(&suite.name))
+        !suites
+            .iter()
+            .any(|suite| about(&suite.name) && !suite.info.is_partial)
             && directories.iter().any(|suite| about(suite))
     };
     file.entries.iter().map(is_elsewhere).collect()

@@ -189,7 +189,7 @@ impl Loader for Test262Loader {
             dir: self.checkout.to_path_buf(),
             needs_build: false,
             also: None,
-            open: Box::new(|opening| self.open(opening)),
+            open: Box::new(|opening: &Opening<'_>| self.open(opening)),
         })
     }
 }

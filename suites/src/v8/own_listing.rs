@@ -91,7 +91,9 @@ pub fn question(tree: &V8Tree, selectors: &[&Selector]) -> RunnerQuery {
     args.extend(options(run));
     args.extend(selections.into_iter().map(OsString::from));
     // The usual limits are enough for the default suites in four variants.
-    let variants = run.variants.select(run.options.select.variants.as_deref());
+    let variants = run
+        .variants
+        .select(run.options.select.variants.as_deref(), &[]);
     let mut patience = variants.map_or(1, |it| it.len().div_ceil(4));
     if selectors.iter().any(|it| it.suite == "test262") {
         patience *= 10;

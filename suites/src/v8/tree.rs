@@ -92,7 +92,7 @@ impl V8Tree {
             ..RunFacts::new(options, rules, effects)?
         };
         Ok(Self {
-            run: Arc::new(run),
+            run: Arc::new(run.with_variant_flags()?),
             mode_flags: mode_flags(&build, &tables, dialect),
             extra_d8_flags: if build.has(Property::Asan) && dialect.asan_flags_for_d8 {
                 owned(dialect.asan_flags)

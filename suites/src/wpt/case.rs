@@ -8,7 +8,7 @@ use flotilla_messages::hash::hash;
 use flotilla_messages::judge::END_MARK;
 use flotilla_messages::recipe::quoted;
 use flotilla_messages::subtests::split_variant;
-use flotilla_messages::{Arg, Judge, Labels, Outcome, Part, Recipe, TestCase, Trial};
+use flotilla_messages::{Arg, Judge, Labels, Part, Recipe, TestCase, Trial};
 use flotilla_os::PathExt;
 
 use super::HARNESS;
@@ -286,22 +286,8 @@ impl PreparedTest for WptPrepared {
         if suite.run.options.timeout.is_none() {
             patience *= TIMEOUT / suite.run.rules.timeout;
         }
-        // A FAIL for the whole file would excuse every new failure in it.
         let mut expectation = context.expectation(None);
-        if expectation.allows(Outcome::Fail) {
-            expectation
-                .outcomes
-                .retain(|outcome| !matches!(outcome, Outcome::Pass | Outcome::Fail));
-            expectation.outcomes.insert(0, Outcome::Pass);
-            let rule = expectation.reason.unwrap_or_default();
-            expectation.reason = Some(format!(
-                "{rule} For a file with subtests, list those instead."
-            ));
-        }
-        let judge = Judge::Subtests {
-            rules: context.subtest_rules.clone(),
-            process: expectation.outcomes.clone(),
-        };
+        let judge = Judge::Subtests(context.expect_subtests(&mut expectation));
         let flags = [&context.variant_flags[..], &context.status_flags].concat();
         let args = args(suite, &flags, &url);
         Ok(TestCase {

@@ -8,9 +8,9 @@ use actix::{Actor, Addr, Handler, Message, Recipient, SyncArbiter, SyncContext};
 use flotilla_execution::executor::{Lease, LeaseId};
 use flotilla_messages::packet::Elsewhere;
 use flotilla_messages::{
-    Arg, Cases, ChangedInputs, Checks, Judge, Part, Program, TestCase, TestName,
+    Arg, Cases, ChangedInputs, Checks, Judge, Part, Program, SetupCommand, SubtestRule, TestCase,
+    TestName,
 };
-use flotilla_messages::{SetupCommand, SubtestRule};
 use flotilla_os::starting_threads;
 use flotilla_scheduler::changes::{InputWatch, SentChanges};
 
@@ -186,11 +186,14 @@ pub(super) fn wire_size(case: &TestCase) -> usize {
         let pieces = rule.pieces.iter().map(|piece| piece.len() + AROUND);
         pieces.sum::<usize>() + AROUND * (rule.statuses.len() + 2)
     };
-    let patterns = match &case.judge {
-        Judge::Checks(checks) => texts_of(checks).map(String::len).collect(),
-        Judge::Subtests { rules, .. } => rules.iter().map(rule_size).collect(),
-        _ => Vec::new(),
-    };
+    let mut patterns = Vec::new();
+    if let Judge::Checks(checks) = &case.judge {
+        let all = checks.alternatives.iter().chain([checks]);
+        patterns.extend(all.flat_map(texts_of).map(String::len));
+    }
+    if let Some(expected) = case.judge.subtests() {
+        patterns.extend(expected.rules.iter().map(rule_size));
+    }
     let env = case
         .env
         .iter()

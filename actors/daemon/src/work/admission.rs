@@ -156,6 +156,9 @@ pub fn confined(case: &TestCase) -> Result<(), AdmissionError> {
     if let Some(file) = case.input() {
         file_below("the input", file)?;
     }
+    if let Some(dir) = process.and_then(|process| process.dir.as_ref()) {
+        file_below("the working directory", dir)?;
+    }
     for recipe in case.all_recipes() {
         for part in recipe.all_parts() {
             match part {

@@ -67,7 +67,7 @@ impl<'a> TestLaunch<'a> {
         let root = site.launcher.root();
         let compiled = scratch_dir.compile(case, root)?;
         let argv = case.argv(root, site.builtin, compiled.as_deref());
-        let mut env = case.env.clone();
+        let mut env = case.env_at(root);
         env.extend(case.identifying_env(scratch_dir.slot()));
         let plain = ProcessSetup::default();
         let process = case.process.as_deref().unwrap_or(&plain);
@@ -115,7 +115,7 @@ impl<'a> TestLaunch<'a> {
             output_file: PathBuf::new(),
             typed: Vec::new(),
             input: process.input.as_ref().map(|file| file.resolve(root).into()),
-            dir: None,
+            dir: process.dir.as_ref().map(|dir| dir.resolve(root).into()),
             abort_on_timeout: process.abort_on_timeout,
         };
         if process.fresh_dir {

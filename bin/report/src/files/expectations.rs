@@ -14,10 +14,10 @@ use std::sync::Arc;
 use flotilla_judge::is_doubtful_end;
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::{
-    Cases, Event, EventKind, Judge, Outcome, Reporter, RunEnd, TestCase, TestName, TestReport,
+    Cases, Event, EventKind, Outcome, Reporter, RunEnd, TestCase, TestName, TestReport,
 };
 use flotilla_suites::expectations::plain::{ListLines, name_in, with_new_outcomes, written};
-use flotilla_suites::{ListedEntry, ListedTest, TestPart, listed_key};
+use flotilla_suites::{DEFAULT_VARIANT, ListedEntry, ListedTest, TestPart, listed_key};
 
 use super::subtest_lines::EndedSubtests;
 use super::{ReportFile, outlook};
@@ -42,8 +42,8 @@ pub struct Expectations {
     /// The full names of the tests that skipped themselves, or could not run.
     skipped: BTreeSet<String>,
     tests: BTreeMap<String, BTreeMap<TestPart, Ended>>,
-    /// The subtests of the tests that have any.
-    subtests: BTreeMap<String, EndedSubtests>,
+    /// The subtests of the tests that have any, by test and variant.
+    subtests: BTreeMap<String, BTreeMap<String, EndedSubtests>>,
     /// The number of unexpected outcomes that are not written, since the list skips their tests.
     skipped_by_list: Cell<u64>,
     /// The full names of the tests that could not run.
@@ -182,7 +182,8 @@ impl Expectations {
             return;
         }
         // The line of a file with subtests says only how its process ends.
-        let subtests = self.subtests.entry(key_of(&report.name)).or_default();
+        let variants = self.subtests.entry(key_of(&report.name)).or_default();
+        let subtests = variants.entry(report.name.variant.clone()).or_default();
         for attempt in attempts {
             subtests.add(attempt);
             let is_allowed =
@@ -215,7 +216,12 @@ impl Expectations {
         let path = self.file.path().display();
         let tests_with = |has: fn(&Ended) -> bool, has_below: fn(&EndedSubtests) -> bool| {
             let tests = self.tests.iter().filter(|(name, parts)| {
-                parts.values().any(has) || self.subtests.get(*name).is_some_and(has_below)
+                let mut below = self
+                    .subtests
+                    .get(*name)
+                    .into_iter()
+                    .flat_map(BTreeMap::values);
+                parts.values().any(has) || below.any(has_below)
             });
             counted(tests.count(), "test")
         };
@@ -322,10 +328,26 @@ impl Expectations {
                 .is_some_and(|test| has_other_mode(test, parts));
             lines.extend(lines_of(&listed_name(name, &halves), parts, has_other));
         }
-        for (name, subtests) in &self.subtests {
-            lines.extend(subtests.new_lines(&written(name)));
+        for (_, written, subtests) in self.subtests() {
+            lines.extend(subtests.new_lines(&written));
         }
         lines
+    }
+
+    /// Returns the subtests of each test and variant, with the key of the test and the start of their lines. These name the
+    /// variant unless the test ran only in the default one: otherwise a failure in one variant would be excused in all.
+    fn subtests(&self) -> Vec<(&String, String, &EndedSubtests)> {
+        let mut all = Vec::new();
+        for (name, variants) in &self.subtests {
+            for (variant, subtests) in variants {
+                let mut start = written(name).into_owned();
+                if variants.len() > 1 || variant != DEFAULT_VARIANT {
+                    start += &format!(" ({variant})");
+                }
+                all.push((name, start, subtests));
+            }
+        }
+        all
     }
 
     /// Returns the known list with what was unexpected.
@@ -437,17 +459,15 @@ impl Expectations {
     /// Returns the lines of the known list, with the subtests that were not as expected.
     fn with_subtests_updated(&self, lines: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
         let mut lines: Vec<Option<Vec<u8>>> = lines.into_iter().map(Some).collect();
-        let changed = self
-            .subtests
-            .iter()
-            .filter(|(_, subtests)| subtests.may_change_lines());
-        let found = (self.find)(&changed.clone().map(|(name, _)| name.clone()).collect());
+        let mut changed = self.subtests();
+        changed.retain(|(.., subtests)| subtests.may_change_lines());
+        let found = (self.find)(&changed.iter().map(|&(name, ..)| name.clone()).collect());
         // New lines follow the last one about their file, so that they override all earlier ones and stay together.
         let mut after: BTreeMap<usize, Vec<String>> = BTreeMap::new();
-        for (name, subtests) in changed {
+        for (name, written, subtests) in changed {
             let numbers = found.get(name).map_or(&[][..], |test| &test.subtest_lines);
             let last = numbers.iter().copied().max().unwrap_or(usize::MAX);
-            let added = subtests.update(&written(name), &mut lines, numbers);
+            let added = subtests.update(&written, &mut lines, numbers);
             after.entry(last).or_default().extend(added);
         }
         let mut updated = Vec::new();
@@ -482,8 +502,10 @@ fn changes(old: &[u8], new: &[u8]) -> String {
 
 /// Whether a file has failed because it has too many subtests. No line could excuse that.
 fn has_lost_subtests(report: &TestReport) -> bool {
-    let judge = report.case.as_ref().map(|case| &case.judge);
-    matches!(judge, Some(Judge::Subtests { .. }))
+    report
+        .case
+        .as_ref()
+        .is_some_and(|case| case.judge.subtests().is_some())
         && report.outcome == Outcome::Fail
         && report.subtests().is_none()
 }

@@ -9,6 +9,7 @@ use std::fs::{self, Permissions};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use flotilla_judge::{judge, node, replace};
 use flotilla_messages::{
@@ -40,6 +41,10 @@ pub struct Regenerate {
     refused: BTreeMap<PathBuf, ReportError>,
     /// The number of unexpected outcomes that the new content of each file would mend.
     mended: BTreeMap<PathBuf, u64>,
+    /// When the run began.
+    started: SystemTime,
+    /// The content of each file that is to be replaced, when its first test ended.
+    replaced: BTreeMap<PathBuf, Vec<u8>>,
 }
 
 /// What the runs of its tests say about a file.
@@ -87,6 +92,8 @@ impl Regenerate {
             left: Vec::new(),
             refused: BTreeMap::new(),
             mended: BTreeMap::new(),
+            started: SystemTime::now(),
+            replaced: BTreeMap::new(),
         }
     }
 
@@ -153,7 +160,10 @@ impl Regenerate {
                             is_mended = false;
                             continue;
                         }
-                        Update::New(new) => Wanted::New(new),
+                        Update::New(new) => {
+                            self.replaced.entry(path.clone()).or_insert(old);
+                            Wanted::New(new)
+                        }
                         Update::Left(reason) => {
                             self.leave(&report.name, &reason);
                             continue;
@@ -188,6 +198,17 @@ impl Regenerate {
         });
     }
 
+    /// Whether a file has changed during the run. Its time shows that for changes before its test ended, and its content
+    /// for later ones that keep an old time, such as a rename.
+    fn was_edited(&self, path: &Path) -> bool {
+        let Ok(modified) = path.metadata().and_then(|file| file.modified()) else {
+            return false;
+        };
+        let content = self.context.root.read(path).unwrap_or_default();
+        (self.started..SystemTime::now()).contains(&modified)
+            || content != *self.replaced.get(path).unwrap_or(&Vec::new())
+    }
+
     fn refuse(&self, error: &ReportError) {
         self.delivery.lose(error);
         notice!("runner: {error}");
@@ -205,6 +226,15 @@ impl Regenerate {
         let mut unmended = counts.unexpected + counts.flaky_failures;
         for (path, wanted) in std::mem::take(&mut self.files) {
             let Wanted::New(new) = wanted else { continue };
+            let shown = path
+                .strip_prefix(&self.context.root)
+                .unwrap_or(&path)
+                .display();
+            if self.was_edited(&path) {
+                self.console
+                    .line(&format!("Not updated: {shown} was edited during the run."));
+                continue;
+            }
             let verb = if path.exists() { "Updated" } else { "Created" };
             match write_expected(self.root_of(&path), &path, &new) {
                 Ok(()) => {
@@ -212,8 +242,7 @@ impl Regenerate {
                     self.delivery.note_written(&path);
                     unmended =
                         unmended.saturating_sub(self.mended.remove(&path).unwrap_or_default());
-                    let shown = path.strip_prefix(&self.context.root).unwrap_or(&path);
-                    self.console.line(&format!("{verb} {}", shown.display()));
+                    self.console.line(&format!("{verb} {shown}"));
                 }
                 Err(error) => self.refuse(&error),
             }
@@ -573,6 +602,8 @@ mod tests {
             skip: SkipRule::default(),
             leaks_fail: false,
             google_test: None,
+            tap: None,
+            alternatives: Vec::new(),
             is_known_failure: false,
         }))
     }

@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_messages::subtests::{HARNESS_WORD, MISSING_WORD};
-use flotilla_messages::{
-    Judge, Outcome, SubtestRule, SubtestStatus, Subtests, TestCase, TestReport,
-};
-use flotilla_suites::expectations::plain::name_in;
+use flotilla_messages::{Outcome, SubtestRule, SubtestStatus, Subtests, TestCase, TestReport};
+use flotilla_suites::DEFAULT_VARIANT;
+use flotilla_suites::expectations::plain::name_and_variant_in;
 use flotilla_suites::expectations::subtests::{self, SEPARATOR};
 
 /// How one subtest has ended, in all attempts of its file.
@@ -23,9 +22,7 @@ struct EndedSubtest {
 
 impl EndedSubtest {
     fn has_failed(&self) -> bool {
-        self.statuses
-            .iter()
-            .any(|status| *status != SubtestStatus::Pass)
+        self.statuses.iter().any(|status| status.is_failure())
     }
 
     fn needs_line(&self) -> bool {
@@ -72,8 +69,8 @@ impl EndedSubtests {
             ended.keeps_line = true;
             ended.is_surprise |= !attempt.as_expected;
         }
-        if let Some(Judge::Subtests { rules, .. }) = attempt.case.as_ref().map(|case| &case.judge) {
-            self.keep_overriding_lines(subtests, rules);
+        if let Some(expected) = attempt.case.as_ref().and_then(|case| case.judge.subtests()) {
+            self.keep_overriding_lines(subtests, &expected.rules);
         }
     }
 
@@ -150,8 +147,8 @@ impl EndedSubtests {
                 continue;
             };
             let label = rule.label();
-            // A line that names the file is also about its other variants, so it is overridden instead.
-            if name != test {
+            // A line that names the file, or no variant, is also about other variants, so it is overridden instead.
+            if name != test && name != format!("{test} ({DEFAULT_VARIANT})") {
                 continue;
             }
             let Some(ended) = self.by_label.get(&label) else {
@@ -186,10 +183,10 @@ fn written_line(test: &str, label: &str, statuses: &[SubtestStatus], may_lack: b
     format!("{test} {SEPARATOR} {label} {}", words.join(" "))
 }
 
-/// Returns the test, the rule and the comment of a line about subtests.
+/// Returns the test with its variant, the rule and the comment of a line about subtests.
 fn parts_of(line: &str) -> Option<(&str, SubtestRule, &str)> {
     let line = line.trim_start();
-    let name = name_in(line)?;
+    let name = name_and_variant_in(line)?;
     let read = subtests::read(line, name.len()).ok()??;
     Some((name, read.rule, read.comment))
 }

@@ -241,7 +241,7 @@ impl Context {
     }
 
     fn direct(&self, case: &TestCase, argv: &[OsString]) -> Vec<u8> {
-        shell_words::command_in(&self.root, &case.env, &case.unset_env, argv)
+        shell_words::command_in(&self.root, &case.env_at(&self.root), &case.unset_env, argv)
     }
 }
 

@@ -58,6 +58,7 @@ pub(crate) struct SubtestCounts {
     failed: u64,
     passed_unexpectedly: u64,
     known_failures: u64,
+    skipped: u64,
 }
 
 impl SubtestCounts {
@@ -65,6 +66,7 @@ impl SubtestCounts {
     pub(crate) fn note(&mut self, report: &TestReport) {
         for result in report.subtests().into_iter().flat_map(Subtests::named) {
             let count = match (result.status == SubtestStatus::Pass, result.as_expected) {
+                _ if result.status == SubtestStatus::Skip => &mut self.skipped,
                 (true, true) => &mut self.passed,
                 (false, false) => &mut self.failed,
                 (true, false) => &mut self.passed_unexpectedly,
@@ -81,6 +83,7 @@ impl SubtestCounts {
             (self.failed, "failed"),
             (self.passed_unexpectedly, "passed unexpectedly"),
             (self.known_failures, known_failures(self.known_failures)),
+            (self.skipped, "skipped"),
         ];
         let all: u64 = counts.iter().map(|(count, _)| count).sum();
         (all > 0).then(|| {

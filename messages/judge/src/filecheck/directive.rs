@@ -29,6 +29,23 @@ pub(super) enum DirectiveKind {
     Label,
 }
 
+impl DirectiveKind {
+    /// Returns the kind for the text after `CHECK-`, which must be one of the known suffixes.
+    pub(super) fn with_suffix(suffix: Option<&str>) -> Self {
+        match suffix {
+            None => Self::Check,
+            Some("DAG") => Self::Dag,
+            Some("NOT") => Self::Not,
+            Some("EMPTY") => Self::Empty,
+            Some("NEXT") => Self::Next,
+            Some("SAME") => Self::Same,
+            Some("LABEL") => Self::Label,
+            // The digits fail to parse only if the count is larger than any output can satisfy.
+            Some(count) => Self::Count(count["COUNT-".len()..].parse().unwrap_or(u64::MAX)),
+        }
+    }
+}
+
 /// One CHECK line.
 #[derive(Clone, Debug)]
 pub(super) struct Directive {
@@ -70,6 +87,10 @@ pub(super) enum SyntaxError {
     Substitution(String),
     #[error("filecheck 1.0.1 does not know {0}")]
     PosixClass(String),
+    #[error("{} is invalid or not supported", quoted(Some(.0)))]
+    Unsupported(String),
+    #[error("this directive needs a CHECK line before it")]
+    NoPreviousCheck,
 }
 
 /// A directive in a line. It must not be preceded by a letter, `-` or `_`.
@@ -109,17 +130,7 @@ fn directive(line: &str, number: usize) -> Result<Option<Directive>, SyntaxError
         return Ok(None);
     };
     let part = |group| found.get(group).map(|part| part.as_str());
-    let kind = match part(1) {
-        None => DirectiveKind::Check,
-        Some("DAG") => DirectiveKind::Dag,
-        Some("NOT") => DirectiveKind::Not,
-        Some("EMPTY") => DirectiveKind::Empty,
-        Some("NEXT") => DirectiveKind::Next,
-        Some("SAME") => DirectiveKind::Same,
-        Some("LABEL") => DirectiveKind::Label,
-        // The digits fail to parse only if the count is larger than any output can satisfy.
-        Some(_) => DirectiveKind::Count(part(2).unwrap_or_default().parse().unwrap_or(u64::MAX)),
-    };
+    let kind = DirectiveKind::with_suffix(part(1));
     let text = part(4).unwrap_or_default();
     if kind == DirectiveKind::Count(0) {
         return Err(SyntaxError::ZeroCount);

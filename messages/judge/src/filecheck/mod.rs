@@ -4,8 +4,11 @@
 //! version 1.0.1. This module follows that package with its default options (`matcher.py`, `preprocess.py`, `finput.py`),
 //! also where it differs from LLVM's FileCheck. A test that ends there with one of Python's exceptions cannot be in V8's
 //! tree, so it may get another verdict here.
+//!
+//! Custom suites follow LLVM itself; see [`llvm`].
 
 mod directive;
+pub(crate) mod llvm;
 mod pattern;
 #[cfg(test)]
 mod tests;

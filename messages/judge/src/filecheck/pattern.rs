@@ -13,7 +13,7 @@ use crate::text::{constant_regex, quoted};
 
 /// The maximum size of a regular expression in bytes. A variable can hold any part of the output and occur many
 /// times.
-const MAX_BYTES: usize = 1 << 20;
+pub(super) const MAX_BYTES: usize = 1 << 20;
 
 /// What a space in the text of a CHECK line matches.
 const ANY_SPACE: &str = r"\s+";
@@ -46,6 +46,8 @@ pub(super) enum CheckError {
     TooManySteps(#[from] TooManySteps),
     #[error("the end of the output is missing")]
     OutputCut,
+    #[error("its regular expression is too large or ambiguous, which is not supported")]
+    Unsupported,
 }
 
 /// The work that is left for judging one output. One step is about the time to search one byte.

@@ -276,6 +276,8 @@ fn a_golden_test_is_known_by_all_that_differs_from_its_file() {
         skip: SkipRule::default(),
         leaks_fail: false,
         google_test: None,
+        tap: None,
+        alternatives: Vec::new(),
         is_known_failure: false,
     });
     let filler = "ok\n".repeat(2 * LAST_LINES);

@@ -110,6 +110,8 @@ fn checks() -> impl Strategy<Value = Judge> {
                 skip,
                 leaks_fail: false,
                 google_test: None,
+                tap: None,
+                alternatives: Vec::new(),
                 is_known_failure: false,
             })
         },
@@ -260,6 +262,8 @@ fn stdout_checks(required: &str, forbidden: &str) -> Judge {
         skip: SkipRule::default(),
         leaks_fail: false,
         google_test: None,
+        tap: None,
+        alternatives: Vec::new(),
         is_known_failure: false,
     })
 }

@@ -51,8 +51,9 @@ impl LongStream<'_> {
         for piece in bytes.chunks(PIECE) {
             watcher.read(piece);
         }
-        if self.stream == Stream::Stdout && matches!(self.judge, Judge::Subtests { .. }) {
-            self.records.get_or_insert_default().read(bytes);
+        if self.stream == Stream::Stdout && self.judge.subtests().is_some() {
+            let new = || Box::new(Records::new(self.judge));
+            self.records.get_or_insert_with(new).read(bytes);
         }
     }
 }
@@ -96,20 +97,44 @@ impl<'a> Judging<'a> {
         // An output that cannot be judged fails even a test that must fail.
         let judgement =
             judgement.unwrap_or_else(|too_long| because(Outcome::Fail, too_long.to_string()));
+        let judgement = self.with_alternatives(output, judgement, regexes);
         Some(self.with_subtests(output, judgement))
+    }
+
+    /// Returns the judgement by the first set of checks that accepts an output, or else `first`.
+    fn with_alternatives(
+        &self,
+        output: &Output,
+        first: Judgement,
+        regexes: &RegexCache,
+    ) -> Judgement {
+        let accepts =
+            |judgement: &Judgement| matches!(judgement.outcome, Outcome::Pass | Outcome::Skip);
+        if let Judge::Checks(checks) = self.judge
+            && !accepts(&first)
+        {
+            for other in &checks.alternatives {
+                let judge = Judge::Checks(other.clone());
+                let judgement = Judging::new(&judge, Some(self.expected)).judge(output, regexes);
+                if let Some(accepted) = judgement.filter(accepts) {
+                    return accepted;
+                }
+            }
+        }
+        first
     }
 
     /// Returns the judgement of a file by its subtests, if the judge knows any.
     fn with_subtests(&mut self, output: &Output, of_process: Judgement) -> Judgement {
-        let Judge::Subtests { rules, process } = self.judge else {
+        let Some(expected) = self.judge.subtests() else {
             return of_process;
         };
-        let mut records = Records::default();
+        let mut records = Records::new(self.judge);
         match self.stdout.records.take() {
             Some(watched) => records = *watched,
             None => records.read(output.stdout.parts().0),
         }
-        let (judgement, results) = subtests::judge(records, rules, process, output, of_process);
+        let (judgement, results) = subtests::judge(records, expected, output.exit, of_process);
         self.subtests = results.map(Box::new);
         judgement
     }
@@ -187,7 +212,7 @@ pub fn judge(judge: &Judge, output: &Output, expected: Option<&[u8]>) -> Judgeme
 
 /// Removes what was printed for the judge alone from an output that has been judged.
 pub fn remove_reports(judge: &Judge, output: &mut Output) {
-    if let Judge::Subtests { .. } = judge {
+    if let Judge::Subtests(_) = judge {
         subtests::remove_records(&mut output.stdout);
     }
     let Judge::Test262 {
@@ -287,7 +312,7 @@ fn failure<'t>(
         }
         Judge::Node(node) => node::failure(node, output, stdout, expected),
         // These are judged afterwards: by the subtests, and with the outputs of other runs.
-        Judge::Subtests { .. } | Judge::Allocations { .. } => Ok(None),
+        Judge::Subtests(_) | Judge::Allocations { .. } => Ok(None),
     }
 }
 

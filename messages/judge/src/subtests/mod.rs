@@ -4,34 +4,50 @@ use std::collections::HashMap;
 
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::{
-    Exit, Judgement, Outcome, Output, Subtest, SubtestRule, SubtestStatus, Subtests,
+    Exit, Judgement, Outcome, Subtest, SubtestExpectation, SubtestRule, SubtestStatus, Subtests,
 };
 
 pub(super) use self::records::{Records, remove as remove_records};
 use crate::judging::{PASS, because};
 
 mod records;
+mod tap;
 
 /// The most surprises that the reason of a failure names.
 const MAX_NAMED: usize = 4;
 
-/// Returns the judgement of a file, and its results. `of_process` is the judgement by the process's end alone, and
-/// `expected` has the outcomes that are expected of that.
+/// Returns the judgement of a file, and its results. `of_process` is the judgement without regard to the subtests.
 pub(super) fn judge(
     mut records: Records,
-    rules: &[SubtestRule],
-    expected: &[Outcome],
-    output: &Output,
+    expected: &SubtestExpectation,
+    exit: Exit,
     of_process: Judgement,
 ) -> (Judgement, Option<Subtests>) {
+    let is_exit_right = records.finish(exit);
+    // The further checks of a custom suite are about the file as a whole, as the harness is.
+    let of_process = match of_process.outcome {
+        Outcome::Fail => {
+            records.harness = Some((SubtestStatus::Error, of_process.why.unwrap_or_default()));
+            PASS
+        }
+        Outcome::Skip => {
+            records.skipped = of_process.why;
+            PASS
+        }
+        _ => of_process,
+    };
     let process = of_process.outcome;
     if records.is_overfull {
         let why = "the file has more subtests than can be kept";
         return (because(Outcome::Fail, why), None);
     }
     let harness = match process {
-        Outcome::Pass => Some(harness(&records, output.exit)),
-        _ => records.error.take().map(failed_harness),
+        Outcome::Pass => Some(harness(&records, exit, is_exit_right)),
+        // An error may have come before the process crashed or timed out.
+        _ => records
+            .error
+            .take()
+            .map(|error| Subtest::new(None, SubtestStatus::Error, error)),
     };
     let skipped = records.skipped.take();
     let mut subtests = Subtests {
@@ -40,7 +56,7 @@ pub(super) fn judge(
         process,
     };
     subtests.results.extend(harness);
-    compare(&mut subtests, rules);
+    compare(&mut subtests, &expected.rules);
     // A skip excuses that the harness has not completed, but no subtest that has failed before or has gone.
     if let Some(reason) = skipped
         && process == Outcome::Pass
@@ -49,15 +65,12 @@ pub(super) fn judge(
         if explanation(&subtests).is_none() {
             return (because(Outcome::Skip, reason), None);
         }
-        subtests.results.push(Subtest {
-            name: None,
-            status: SubtestStatus::Incomplete,
-            message: reason,
-            as_expected: true,
-        });
+        subtests
+            .results
+            .push(Subtest::new(None, SubtestStatus::Incomplete, reason));
     }
 
-    let is_process_expected = process == Outcome::Pass || expected.contains(&process);
+    let is_process_expected = process == Outcome::Pass || expected.process.contains(&process);
     let judgement = match explanation(&subtests) {
         Some(why) if is_process_expected => because(Outcome::Fail, why),
         None if process == Outcome::Pass => PASS,
@@ -67,9 +80,9 @@ pub(super) fn judge(
 }
 
 /// Returns the result of the harness of a process that has ended by itself.
-fn harness(records: &Records, exit: Exit) -> Subtest {
+fn harness(records: &Records, exit: Exit, is_exit_right: bool) -> Subtest {
     let (status, message) = match records.harness.clone() {
-        Some((SubtestStatus::Pass, _)) if !exit.success() => (
+        Some((SubtestStatus::Pass, _)) if !is_exit_right => (
             SubtestStatus::Error,
             format!("the runtime ended with {exit} after the tests"),
         ),
@@ -80,27 +93,10 @@ fn harness(records: &Records, exit: Exit) -> Subtest {
         ),
     };
     // Otherwise a known error would excuse one that comes before all subtests.
-    let is_empty = records.subtests.is_empty();
-    Subtest {
-        name: None,
-        status: if is_empty {
-            SubtestStatus::Empty
-        } else {
-            status
-        },
-        message,
-        as_expected: true,
+    if records.subtests.is_empty() {
+        return Subtest::new(None, SubtestStatus::Empty, message);
     }
-}
-
-/// Returns the result of a harness that has seen an error before its process crashed or timed out.
-fn failed_harness(message: String) -> Subtest {
-    Subtest {
-        name: None,
-        status: SubtestStatus::Error,
-        message,
-        as_expected: true,
-    }
+    Subtest::new(None, status, message)
 }
 
 /// Marks the results that the rules do not allow, and notes the rules that lack their subtests.
@@ -125,6 +121,7 @@ fn compare(subtests: &mut Subtests, rules: &[SubtestRule]) {
             in_force = Some(&rules[*index]);
         }
         result.as_expected = match in_force {
+            _ if result.status == SubtestStatus::Skip => true,
             Some(rule) => rule.statuses.contains(&result.status),
             None => result.status == SubtestStatus::Pass,
         };
@@ -196,7 +193,7 @@ fn with_progress(mut judgement: Judgement, subtests: &Subtests) -> Judgement {
 
 #[cfg(test)]
 mod tests {
-    use flotilla_messages::Judge;
+    use flotilla_messages::{Judge, Output};
 
     use super::*;
 
@@ -224,10 +221,10 @@ mod tests {
                 must_match: !words.contains("MISSING"),
             }
         };
-        let judge = Judge::Subtests {
+        let judge = Judge::Subtests(SubtestExpectation {
             rules: rules.iter().map(rule).collect(),
             process: vec![expected],
-        };
+        });
         let output = Output {
             timed_out,
             ..Output::for_tests(&stdout, Exit::Code(0))

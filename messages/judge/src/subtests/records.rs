@@ -1,13 +1,16 @@
-//! Reads the records that conf/hosts/wpt.js prints among the output of a test.
+//! Collects the subtests in the output of a test, within limits: from [TAP](super::tap), or from the records that
+//! conf/hosts/wpt.js prints.
 //!
-//! The first line of the driver is [`BEGIN`] and a random mark, which the test cannot know. Each record is that mark and
+//! The first line of that driver is [`BEGIN`] and a random mark, which the test cannot know. Each record is that mark and
 //! fields with tabs between them, up to the end of a line. Texts are in [quotes](flotilla_messages::name::quote).
 
 use std::collections::{HashMap, HashSet};
 
 use flotilla_messages::name::unquote;
-use flotilla_messages::{Captured, Subtest, SubtestStatus};
+use flotilla_messages::{Captured, Exit, Judge, Subtest, SubtestStatus};
 use memchr::memmem;
+
+use super::tap::TapReader;
 
 /// What comes before the mark in the first line of the driver.
 const BEGIN: &[u8] = b"Flotilla:Subtests:";
@@ -37,19 +40,32 @@ pub struct Records {
     mark: Vec<u8>,
     /// The end of the line that has not ended yet.
     begun: Vec<u8>,
-    names: HashSet<String>,
-    /// The number that the latest duplicate of each name has got.
-    duplicates: HashMap<String, u32>,
+    /// The state of the reader, if the output is TAP.
+    tap: Option<TapReader>,
     name_bytes: usize,
     message_bytes: usize,
 }
 
 impl Records {
+    /// Prepares to read the output of a test with this judge.
+    pub fn new(judge: &Judge) -> Self {
+        let tap = match judge {
+            Judge::Checks(checks) => TapReader::new(checks),
+            _ => None,
+        };
+        Self {
+            tap,
+            ..Self::default()
+        }
+    }
+
     /// Takes the next bytes of standard output.
     pub fn read(&mut self, bytes: &[u8]) {
         for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
-            // A record ends its line, so of a long line only the end matters.
-            if self.begun.len() > 2 * MAX_LINE {
+            // Of a long line, only the beginning matters to TAP. A record of the driver is at the end.
+            if self.tap.is_some() {
+                self.begun.truncate(MAX_LINE);
+            } else if self.begun.len() > 2 * MAX_LINE {
                 self.begun.drain(..self.begun.len() - MAX_LINE);
             }
             self.begun.extend_from_slice(piece);
@@ -60,8 +76,24 @@ impl Records {
         }
     }
 
+    /// Completes the results after the process has ended. Returns whether `exit` is right for them.
+    pub fn finish(&mut self, exit: Exit) -> bool {
+        let mut is_exit_right = exit.success();
+        if self.tap.is_some() {
+            self.read(b"\n");
+        }
+        if let Some(tap) = self.tap.take() {
+            is_exit_right = tap.finish(self, exit);
+        }
+        self.number_duplicates();
+        is_exit_right
+    }
+
     fn read_line(&mut self, line: &[u8]) {
-        if self.mark.is_empty() {
+        if let Some(mut tap) = self.tap.take() {
+            tap.read_line(&String::from_utf8_lossy(line), self);
+            self.tap = Some(tap);
+        } else if self.mark.is_empty() {
             self.mark = mark_in(line).unwrap_or_default().to_vec();
         } else if let Some(at) = memmem::find(line, &self.mark)
             && self.harness.is_none()
@@ -92,34 +124,49 @@ impl Records {
         Some(())
     }
 
-    fn add(&mut self, status: SubtestStatus, name: String, mut message: String) {
-        self.name_bytes += name.len();
-        self.is_overfull |= self.subtests.len() >= MAX_SUBTESTS || self.name_bytes > MAX_NAME_BYTES;
-        if self.is_overfull {
-            return;
+    /// Adds a subtest, unless there are too many.
+    pub(super) fn add(&mut self, status: SubtestStatus, name: String, message: String) {
+        self.is_overfull |= self.subtests.len() >= MAX_SUBTESTS;
+        if self.reserve_name(name.len()) {
+            self.subtests
+                .push(Subtest::new(Some(name), status, String::new()));
+            self.add_message(&message);
         }
-        self.message_bytes += message.len();
-        if self.message_bytes > MAX_MESSAGE_BYTES {
-            message = String::new();
-        }
-        let name = Some(self.unique(name));
-        self.subtests.push(Subtest {
-            name,
-            status,
-            message,
-            as_expected: true,
-        });
     }
 
-    /// Numbers the duplicates of a name, so that a list can tell them apart: `name (2)`.
-    fn unique(&mut self, name: String) -> String {
-        let mut unique = name.clone();
-        while !self.names.insert(unique.clone()) {
-            let number = self.duplicates.entry(name.clone()).or_insert(1);
-            *number += 1;
-            unique = format!("{name} ({number})");
+    /// Counts further bytes of names. Returns whether there is room for them.
+    pub(super) fn reserve_name(&mut self, bytes: usize) -> bool {
+        self.name_bytes += bytes;
+        self.is_overfull |= self.name_bytes > MAX_NAME_BYTES;
+        !self.is_overfull
+    }
+
+    /// Appends to the message of the last subtest, if there is room.
+    pub(super) fn add_message(&mut self, text: &str) {
+        self.message_bytes += text.len();
+        if let Some(last) = self.subtests.last_mut()
+            && self.message_bytes <= MAX_MESSAGE_BYTES
+        {
+            last.message.push_str(text);
         }
-        unique
+    }
+
+    /// Numbers the duplicates of each name, so that a list can tell them apart: `name (2)`.
+    fn number_duplicates(&mut self) {
+        let mut taken = HashSet::new();
+        let mut latest: HashMap<String, u32> = HashMap::new();
+        for name in self
+            .subtests
+            .iter_mut()
+            .flat_map(|subtest| &mut subtest.name)
+        {
+            let original = name.clone();
+            while !taken.insert(name.clone()) {
+                let number = latest.entry(original.clone()).or_insert(1);
+                *number += 1;
+                *name = format!("{original} ({number})");
+            }
+        }
     }
 }
 
@@ -188,6 +235,7 @@ mod tests {
         for name in ["a", "a (2)", "a", "a"] {
             records.read(format!("@7\tsubtest\tPASS\t\"{name}\"\t\"\"\n").as_bytes());
         }
+        records.finish(Exit::Code(0));
         assert_eq!(names(&records), ["a", "a (2)", "a (3)", "a (4)"]);
         assert_eq!(records.harness, None);
         records.read(b"@7\tsubtest\tFAIL\t\"cut\n");

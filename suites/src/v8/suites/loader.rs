@@ -74,7 +74,7 @@ impl Loader for Arc<V8Tree> {
             needs_build: rules.shell != D8,
             also: self.also(rules, &dir),
             dir,
-            open: Box::new(|opening| {
+            open: Box::new(|opening: &Opening<'_>| {
                 SuiteOpener {
                     run: &self.run,
                     tree: self,

@@ -6,10 +6,9 @@ use flotilla_messages::case::{BUILTIN, COMPILED, HARNESS};
 use flotilla_messages::{
     Arg, Captured, ChangedInputs, Comparison, Diagnosis, Exit, Expectation, Judge, Labels,
     LeftBehind, MarkedFlaky, Memory, Output, Part, PeerNews, PeerPart, Placement, Priority,
-    Program, Recipe, RunningTest, SourceExcerpt, Stacks, TestCase, TestName, TestReport, Times,
-    Warmth, Why,
+    ProcessSetup, Program, Recipe, RunningTest, SourceExcerpt, Stacks, Subtest, SubtestStatus,
+    Subtests, TestCase, TestName, TestReport, Times, Warmth, Why,
 };
-use flotilla_messages::{Subtest, SubtestStatus, Subtests};
 
 use super::{
     TestForm, TestKey, Word, bounded, each, micros, nanos, os_string, outcome_of, outcome_word,
@@ -735,6 +734,8 @@ forms! {
         marked_flaky: bool,
         /// The outcomes that are expected only because of that mark.
         excused: Vec<Word>,
+        /// Whether its command lacks something that only `runner` provides, such as its input or its directory.
+        needs_runner: bool,
         /// The flags of its variant.
         variant_flags: Vec<String>,
         /// The seed that it gets.
@@ -751,7 +752,7 @@ impl From<TestCase> for CaseForm {
             judge: _,
             expected_file: _,
             setup: _,
-            process: _,
+            process,
             warm: _,
             service: _,
             reason_patterns: _,
@@ -792,6 +793,7 @@ impl From<TestCase> for CaseForm {
                 .flat_map(|flaky| flaky.excused)
                 .map(outcome_word)
                 .collect(),
+            needs_runner: process.is_some_and(|process| process.needs_runner()),
             builtin: program == Program::Builtin,
             compiled_from: recipe.map(|recipe| recipe.test_file().unwrap_or_default().to_owned()),
             env: env
@@ -924,7 +926,12 @@ impl CaseForm {
             judge: Judge::ExitCode,
             expected_file: None,
             setup: None,
-            process: None,
+            process: self.needs_runner.then(|| {
+                Box::new(ProcessSetup {
+                    fresh_dir: true,
+                    ..ProcessSetup::default()
+                })
+            }),
             serial: self.serial,
             marked_flaky: self.marked_flaky.then_some(MarkedFlaky { excused }),
             warm: None,

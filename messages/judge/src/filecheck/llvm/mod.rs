@@ -1,0 +1,224 @@
+//! CHECK lines by the rules of LLVM's FileCheck with its default options, for custom suites.
+//!
+//! This follows `llvm/lib/FileCheck/FileCheck.cpp` of LLVM 14. Whatever is not implemented fails the test with a message
+//! that says so. So an output that LLVM rejects never passes here.
+
+mod parse;
+mod posix;
+#[cfg(test)]
+mod tests;
+
+use std::collections::HashMap;
+use std::ops::Range;
+
+use super::directive::{Directive, DirectiveKind, Piece};
+use super::pattern::CheckError;
+use super::{Failure, shown};
+use crate::text::quoted;
+
+/// Returns why an output does not satisfy the CHECK lines of a test, if it does not.
+pub(crate) fn failure(output: &[u8], test: &[u8]) -> Option<String> {
+    check(output, test).err().map(|failure| failure.to_string())
+}
+
+fn check(output: &[u8], test: &[u8]) -> Result<(), Failure> {
+    let directives = parse::directives(&canonical(test))?;
+    if directives.is_empty() {
+        return Err(Failure::NoDirectives);
+    }
+    if output.is_empty() {
+        return Err(Failure::NoOutput);
+    }
+    let text = canonical(output);
+    let mut matcher = Matcher {
+        text: &text,
+        variables: HashMap::new(),
+    };
+    // Each label is found first, and the directives before it cannot look past its match.
+    let mut start = 0;
+    for block in directives.split_inclusive(|directive| directive.kind == DirectiveKind::Label) {
+        let end = match block.last() {
+            Some(label) if label.kind == DirectiveKind::Label => {
+                matcher.require(label, start..text.len())?.end
+            }
+            _ => text.len(),
+        };
+        matcher.check_block(block, start..end)?;
+        start = end;
+    }
+    Ok(())
+}
+
+/// Replaces CR LF by LF, and each run of spaces and tabs by one space.
+fn canonical(text: &[u8]) -> Vec<u8> {
+    let mut out = Vec::with_capacity(text.len());
+    for (index, &byte) in text.iter().enumerate() {
+        match byte {
+            b'\r' if text.get(index + 1) == Some(&b'\n') => {}
+            b' ' | b'\t' if out.last() == Some(&b' ') => {}
+            b'\t' => out.push(b' '),
+            _ => out.push(byte),
+        }
+    }
+    out
+}
+
+struct Matcher<'a> {
+    text: &'a [u8],
+    variables: HashMap<String, &'a [u8]>,
+}
+
+impl Matcher<'_> {
+    /// Matches the directives up to a label, in the part of the output that ends with that label.
+    fn check_block(&mut self, block: &[Directive], part: Range<usize>) -> Result<(), Failure> {
+        let Range { mut start, end } = part;
+        // A CHECK-NOT applies up to the next match, so it is checked only once that is known.
+        let mut forbidden: &[Directive] = &[];
+        let is_group = |one: &Directive, next: &Directive| {
+            one.kind == next.kind && matches!(one.kind, DirectiveKind::Not | DirectiveKind::Dag)
+        };
+        for group in block.chunk_by(is_group) {
+            let found = match group[0].kind {
+                DirectiveKind::Not => {
+                    forbidden = group;
+                    continue;
+                }
+                DirectiveKind::Dag => self.match_unordered(group, start..end)?,
+                _ => self.match_ordered(&group[0], start..end)?,
+            };
+            self.check_absent(std::mem::take(&mut forbidden), start..found.start)?;
+            start = found.end;
+        }
+        self.check_absent(forbidden, start..end)
+    }
+
+    /// Matches any directive but CHECK-DAG and CHECK-NOT.
+    fn match_ordered(
+        &mut self,
+        directive: &Directive,
+        within: Range<usize>,
+    ) -> Result<Range<usize>, Failure> {
+        let mut found = self.require(directive, within.clone())?;
+        let wanted_breaks = match directive.kind {
+            DirectiveKind::Same => 0,
+            DirectiveKind::Next | DirectiveKind::Empty => 1,
+            DirectiveKind::Count(count) => {
+                for _ in 1..count {
+                    let next = self.require(directive, found.end..within.end)?;
+                    // A match without text would repeat for ever.
+                    if next.end == found.end {
+                        break;
+                    }
+                    found.end = next.end;
+                }
+                return Ok(found);
+            }
+            _ => return Ok(found),
+        };
+        let skipped = &self.text[within.start..found.start];
+        let breaks = memchr::memchr2_iter(b'\n', b'\r', skipped).count();
+        if breaks != wanted_breaks {
+            let why = format!(
+                "first matches in {}, but the previous match ends in {}",
+                self.line(found.start),
+                self.line(within.start)
+            );
+            return Err(Failure::mismatch(directive, why));
+        }
+        Ok(found)
+    }
+
+    /// Matches adjacent CHECK-DAGs, whose matches must not overlap. Returns the range that covers all of them.
+    fn match_unordered(
+        &mut self,
+        group: &[Directive],
+        within: Range<usize>,
+    ) -> Result<Range<usize>, Failure> {
+        let mut taken: Vec<Range<usize>> = Vec::new();
+        for directive in group {
+            let mut found = self.require(directive, within.clone())?;
+            let mut index = 0;
+            while let Some(other) = taken.get(index)
+                && (other.end <= found.start || other.start < found.end)
+            {
+                if found.start < other.end {
+                    found = self.require(directive, other.end..within.end)?;
+                }
+                index += 1;
+            }
+            taken.insert(index, found);
+        }
+        Ok(taken[0].start..taken[taken.len() - 1].end)
+    }
+
+    fn check_absent(&mut self, group: &[Directive], within: Range<usize>) -> Result<(), Failure> {
+        for directive in group {
+            if let Some(found) = self.search(directive, within.clone())? {
+                let text = quoted(Some(&directive.text));
+                let why = format!("found {text} in {}", self.line(found.start));
+                return Err(Failure::mismatch(directive, why));
+            }
+        }
+        Ok(())
+    }
+
+    fn require(
+        &mut self,
+        directive: &Directive,
+        within: Range<usize>,
+    ) -> Result<Range<usize>, Failure> {
+        let start = within.start;
+        self.search(directive, within)?.ok_or_else(|| {
+            let text = quoted(Some(&directive.text));
+            let why = format!("found no {text}; the search began in {}", self.line(start));
+            Failure::mismatch(directive, why)
+        })
+    }
+
+    /// Returns the first match of a directive, and sets the variables that it defines.
+    fn search(
+        &mut self,
+        directive: &Directive,
+        within: Range<usize>,
+    ) -> Result<Option<Range<usize>>, Failure> {
+        let unchecked = |error| Failure::unchecked(directive, error);
+        let source = self.regex_of(directive).map_err(unchecked)?;
+        // As in LLVM, `^` and `$` also match at the ends of the part.
+        let part = &self.text[within.clone()];
+        let found = posix::find(&source, part, &mut self.variables).map_err(unchecked)?;
+        // The match of CHECK-EMPTY begins with the line break before the empty line.
+        let skipped = usize::from(directive.kind == DirectiveKind::Empty);
+        Ok(found.map(|found| within.start + found.start + skipped..within.start + found.end))
+    }
+
+    /// Returns the regular expression of a directive. Its named groups define variables.
+    fn regex_of(&self, directive: &Directive) -> Result<String, CheckError> {
+        let mut source = String::new();
+        for piece in &directive.pieces {
+            match piece {
+                Piece::Literal(text) => posix::push_literal(&mut source, text.as_bytes()),
+                Piece::Regex(regex) => source.extend(["(?:", regex, ")"]),
+                Piece::Capture { name, regex, .. } => {
+                    source.extend(["(?<", name.as_deref().unwrap_or_default(), ">", regex, ")"]);
+                }
+                Piece::Variable(name) | Piece::Expression(name) => {
+                    let value = self.variables.get(name);
+                    let value = value.ok_or_else(|| CheckError::Unset(name.clone()))?;
+                    posix::push_literal(&mut source, value);
+                }
+            }
+            if source.len() > super::pattern::MAX_BYTES {
+                return Err(CheckError::TooLarge);
+            }
+        }
+        Ok(source)
+    }
+
+    /// Describes the line of the output that contains a position.
+    fn line(&self, at: usize) -> String {
+        let (before, after) = self.text.split_at(at);
+        let before = String::from_utf8_lossy(before);
+        let text = format!("{before}{}", String::from_utf8_lossy(after));
+        shown(&text, before.len())
+    }
+}

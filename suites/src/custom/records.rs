@@ -1,0 +1,352 @@
+//! Tests as records: a list command that prints one JSON object for each test, with its command and its judge.
+//!
+//! All records are checked when they are listed, but only their text is kept. It is parsed again when a test starts, which
+//! keeps a million records small.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use flotilla_messages::case::{ROOT, normalize};
+use flotilla_messages::{Arg, ProcessSetup, Program};
+
+use super::config::{Config, JudgeConfig, check_variable, judge_of_record};
+use super::find::CustomTest;
+use super::keys::Record;
+use super::loader::program_named;
+use crate::expectations::plain::{unknown_word, word};
+use crate::expectations::table::time_limit;
+use crate::expectations::{Entry, Outcomes};
+use crate::kind::{DEFAULT, RunFacts, Source, TestError, check_variant_name};
+use crate::kit::error::ListError;
+
+/// The word of a command that stands for the engine.
+const SHELL: &str = "{shell}";
+
+/// The records of a suite.
+#[derive(Debug, Default)]
+pub struct Records {
+    /// What the list command has printed.
+    text: Vec<u8>,
+    /// The variants that they name.
+    pub variants: BTreeSet<Arc<str>>,
+    /// Their programs, by the first word of the command.
+    pub programs: HashMap<String, Program>,
+    /// What they need on other machines, relative to the root.
+    pub inputs: BTreeSet<PathBuf>,
+    /// The outcomes and groups that they set. Each entry has the name of its variant, but not yet the index.
+    pub entries: Vec<Entry>,
+    /// A path outside the root that one of them needs, which keeps the suite on this machine.
+    pub outside: Option<String>,
+    /// Whether one of them has no [place for flags](Self::flags_position).
+    pub lacks_flags: bool,
+}
+
+/// What is kept of one record.
+#[derive(Clone, Debug)]
+pub struct RecordRef {
+    /// The variant that it names.
+    pub variant: Option<Arc<str>>,
+    /// The entries of its judge. Records with the same judge share them.
+    pub judges: Arc<[JudgeConfig]>,
+    line: Range<usize>,
+}
+
+impl RecordRef {
+    /// Returns its variant, for a test whose records name variants.
+    pub fn variant_or_default(&self) -> &str {
+        self.variant.as_deref().unwrap_or(DEFAULT)
+    }
+}
+
+/// How a test of a custom suite is started.
+pub struct Start {
+    pub program: Program,
+    pub args: Vec<Arg>,
+    /// Whether the arguments have a place for flags.
+    pub takes_flags: bool,
+    pub env: BTreeMap<String, String>,
+    pub process: ProcessSetup,
+    /// The timeout, if it does not follow from that of the run.
+    pub timeout: Option<Duration>,
+}
+
+impl Records {
+    /// Reads the output of a list command. Records with the same name are the variants of one test.
+    ///
+    /// # Errors
+    /// The first invalid record, with its line.
+    pub fn read(
+        text: Vec<u8>,
+        config: &Config,
+        run: &RunFacts,
+    ) -> Result<(Self, Vec<CustomTest>), ListError> {
+        let mut reader = Reader {
+            config,
+            run,
+            records: Self::default(),
+            tests: Vec::new(),
+            by_name: HashMap::new(),
+            judges: HashMap::new(),
+        };
+        let mut end = 0;
+        for (line, bytes) in (1..).zip(text.split_inclusive(|byte| *byte == b'\n')) {
+            end += bytes.len();
+            if !bytes.trim_ascii().is_empty() {
+                let added = reader.add(bytes, end - bytes.len()..end);
+                added.map_err(|message| ListError::Record { line, message })?;
+            }
+        }
+        Ok((
+            Self {
+                text,
+                ..reader.records
+            },
+            reader.tests,
+        ))
+    }
+
+    /// Returns the arguments of a record that its flags replace: the word `{flags}`, or else an empty range at the start, if
+    /// the program is the engine.
+    pub fn flags_position(&self, record: &Record, run: &RunFacts) -> Option<Range<usize>> {
+        match record.command[1..]
+            .iter()
+            .position(|word| word == "{flags}")
+        {
+            Some(index) => Some(index..index + 1),
+            None => (self.programs[&record.command[0]] == run.engine()).then_some(0..0),
+        }
+    }
+
+    /// Puts the command and the settings of a record in place of the suite's.
+    ///
+    /// # Errors
+    /// Only if the text has changed since it was checked.
+    pub fn apply(
+        &self,
+        record: &RecordRef,
+        flags: &[Arg],
+        run: &RunFacts,
+        start: &mut Start,
+    ) -> Result<(), TestError> {
+        let record = self.get(record)?;
+        let root = run.root();
+        start.program = self.programs[&record.command[0]].clone();
+        start.args = record.command[1..]
+            .iter()
+            .map(|word| portable_arg(word, root))
+            .collect();
+        if let Some(position) = self.flags_position(&record, run) {
+            start.args.splice(position, flags.iter().cloned());
+            start.takes_flags = true;
+        }
+        for (name, value) in record.env {
+            start.env.insert(name, portable_text(&value, root));
+        }
+        if let Some(file) = record.stdin {
+            start.process.input = Some(path_arg(root, file));
+        }
+        if let Some(dir) = record.cwd {
+            start.process.dir = Some(path_arg(root, dir));
+            start.process.fresh_dir = false;
+        }
+        if let Some(seconds) = record.timeout {
+            start.timeout = Some(time_limit(seconds)?);
+        }
+        Ok(())
+    }
+
+    /// Parses a record again.
+    pub fn get(&self, record: &RecordRef) -> serde_json::Result<Record> {
+        serde_json::from_slice(&self.text[record.line.clone()])
+    }
+}
+
+/// Returns a path of a record as an argument. It is absolute, or relative to the root.
+pub fn path_arg(root: &Path, path: impl AsRef<Path>) -> Arg {
+    Arg::below(root, &normalize(&root.join(path)))
+}
+
+/// Returns an argument that also holds on a machine whose root is elsewhere.
+fn portable_arg(word: &str, root: &Path) -> Arg {
+    // As a path, the file is known to belong to the test, which matters for `--watch` and the order of tests.
+    let path = path_arg(root, word);
+    if matches!(path, Arg::Path(_)) && path.resolve(root) == word && Path::new(word).is_file() {
+        return path;
+    }
+    Arg::Text(portable_text(word, root))
+}
+
+/// Replaces the root by its placeholder wherever it begins a path, as in `-I/root/include` or in a script.
+fn portable_text(text: &str, root: &Path) -> String {
+    let root = &*root.to_string_lossy();
+    let is_in_name = |c: char| c.is_alphanumeric() || "-_.".contains(c);
+    let mut portable = String::new();
+    let mut copied = 0;
+    for (at, _) in text.match_indices(root) {
+        let end = at + root.len();
+        let is_nested = text[..at].trim_end_matches(is_in_name).ends_with('/')
+            && text[..at].ends_with(is_in_name);
+        if !is_nested && !text[end..].starts_with(is_in_name) {
+            portable.extend([&text[copied..at], ROOT]);
+            copied = end;
+        }
+    }
+    portable + &text[copied..]
+}
+
+struct Reader<'a> {
+    config: &'a Config,
+    run: &'a RunFacts,
+    records: Records,
+    tests: Vec<CustomTest>,
+    /// The index of each name in `tests`.
+    by_name: HashMap<String, usize>,
+    /// The judges so far, by their JSON. Checking one compiles its regular expressions.
+    judges: HashMap<String, Arc<[JudgeConfig]>>,
+}
+
+impl Reader<'_> {
+    fn add(&mut self, bytes: &[u8], line: Range<usize>) -> Result<(), String> {
+        let record: Record = serde_json::from_slice(bytes.trim_ascii_end())
+            .map_err(|error| error.to_string().replace("line 1 column", "column"))?;
+        check(&record)?;
+        let judges = self.judges_of(&record)?;
+        self.add_entry(&record)?;
+        self.add_needs(&record)?;
+        let variant = record.variant.as_deref().map(Arc::from);
+        self.records.variants.extend(variant.clone());
+        let added = RecordRef {
+            variant,
+            judges,
+            line,
+        };
+
+        let index = *self
+            .by_name
+            .entry(record.name.clone())
+            .or_insert(self.tests.len());
+        if index == self.tests.len() {
+            let root = self.run.root();
+            self.tests.push(CustomTest {
+                file: record.file.as_ref().map(|file| path_arg(root, file)),
+                source: match record.file {
+                    Some(file) => Source::File(normalize(&root.join(file))),
+                    None => Source::Text(String::new()),
+                },
+                name: record.name,
+                records: vec![added],
+            });
+            return Ok(());
+        }
+        let known = &mut self.tests[index].records;
+        if known
+            .iter()
+            .any(|other| other.variant_or_default() == added.variant_or_default())
+        {
+            return Err(format!("the test '{}' is listed twice", record.name));
+        }
+        known.push(added);
+        Ok(())
+    }
+
+    fn judges_of(&mut self, record: &Record) -> Result<Arc<[JudgeConfig]>, String> {
+        let key = serde_json::to_string(&record.judge.0).unwrap_or_default();
+        if let Some(known) = self.judges.get(&key) {
+            return Ok(Arc::clone(known));
+        }
+        let mut judges = Vec::new();
+        for own in &record.judge.0 {
+            judges.push(
+                judge_of_record(self.config, own).map_err(|why| format!("invalid judge: {why}"))?,
+            );
+        }
+        // These keys decide how the test is started and what is sent with it, so they cannot vary.
+        let [first, others @ ..] = &judges[..] else {
+            return Err("the list of judges is empty".into());
+        };
+        let shared = |judge: &'_ JudgeConfig| (judge.streams, judge.expected.clone());
+        if others
+            .iter()
+            .any(|other| shared(other) != shared(first) || other.is_tap || first.is_tap)
+        {
+            return Err(
+                "a list of judges cannot use `subtests`, and must agree on `expected` and `stream`"
+                    .into(),
+            );
+        }
+        Ok(Arc::clone(self.judges.entry(key).or_insert(judges.into())))
+    }
+
+    /// Notes the outcomes and the group of a record, as an `[[expect]]` table would.
+    fn add_entry(&mut self, record: &Record) -> Result<(), String> {
+        let mut entry = Entry::new(&record.name, self.config.list_line, Outcomes::default());
+        for text in &record.outcomes.0 {
+            entry.outcomes |= word(text).ok_or_else(|| unknown_word(text))?;
+        }
+        entry.quoted = true;
+        entry.reason.clone_from(&record.reason);
+        entry.variant_name.clone_from(&record.variant);
+        entry.settings.group.clone_from(&record.group);
+        if !entry.outcomes.is_empty() || record.group.is_some() {
+            self.records.entries.push(entry);
+        }
+        Ok(())
+    }
+
+    /// Notes what another machine needs to run a record.
+    fn add_needs(&mut self, record: &Record) -> Result<(), String> {
+        let run = self.run;
+        let root = run.root();
+        let first = &record.command[0];
+        if !self.records.programs.contains_key(first) {
+            let program = match first.as_str() {
+                SHELL => run.engine(),
+                path => program_named(root, path),
+            };
+            self.records.programs.insert(first.clone(), program);
+        }
+        self.records.lacks_flags |= self.records.flags_position(record, run).is_none();
+        for input in &record.inputs {
+            match path_arg(root, input) {
+                Arg::Path(path) => self.records.inputs.insert(path.into()),
+                _ => return Err(format!("the input {input} is outside the root")),
+            };
+        }
+        for path in record.stdin.iter().chain(&record.cwd) {
+            if let Arg::Text(outside) = path_arg(root, path) {
+                self.records.outside = Some(outside);
+            }
+        }
+        // An engine outside the root is sent, but its path is adapted only where it is the program.
+        let mut texts = record.command[1..].iter().chain(record.env.values());
+        if let Program::Shell(Arg::Text(engine)) = run.engine()
+            && texts.any(|text| text.contains(&engine))
+        {
+            self.records.outside = Some(engine);
+        }
+        Ok(())
+    }
+}
+
+/// Checks what the types of a record's fields do not.
+fn check(record: &Record) -> Result<(), String> {
+    if record.name.is_empty() {
+        return Err("the name is empty".into());
+    }
+    if record.command.first().is_none_or(String::is_empty) {
+        return Err("the command is empty".into());
+    }
+    if let Some(variant) = &record.variant {
+        check_variant_name(variant)?;
+    }
+    if let Some(seconds) = record.timeout {
+        time_limit(seconds)?;
+    }
+    record
+        .env
+        .iter()
+        .try_for_each(|(name, value)| check_variable(name, value))
+}
