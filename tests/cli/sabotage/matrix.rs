@@ -6,7 +6,7 @@ use support::machine::Machine;
 use support::runs::{lines, text};
 use support::{Ran, add_words, json, runner_path, until};
 
-use super::project::{Defect, ENGINE, Project, SHELL_COPY, THOROUGH_HOST};
+use super::project::{Defect, ENGINE, Project, SHELL_COPY, SuiteKind, THOROUGH_HOST};
 
 /// The options that write all reports. The events come last.
 const REPORTS: [&str; 8] = [
@@ -111,6 +111,21 @@ const WPT_FAULTS: [Fault; 10] = [
     fault("lost output", ["print = console.log = () => {};", ""], "", "does not run on this shell"),
 ];
 
+/// The faults of the column for TAP. Its one file has a known failure, and so ends with exit code 1 when it is healthy.
+#[rustfmt::skip]
+const TAP_FAULTS: [Fault; 10] = [
+    fault("a wrong result", ["sum = () => 5;", ""], "", r#""sum" is FAIL"#),
+    fault("a silent exit halfway", ["sum = () => quit(0);", ""], "", "harness is INCOMPLETE"),
+    fault("a silent exit before all subtests", ["begin = () => quit(0);", ""], "", "harness is EMPTY"),
+    fault("an error outside of all subtests", ["end = null;", ""], "", "has no plan"),
+    fault("a known failure that is never reached", ["hasKnown = false;", ""], "", r#""known" is listed, but missing"#),
+    fault("a subtest that is not in the plan", ["end = () => print(\"ok 3\");", ""], "", "the plan is 1..2"),
+    fault("a hang", ["sum = () => quit(86);", "[ $code = 86 ] && exec tail -f /dev/null"], "", "TIMEOUT"),
+    fault("an abort after the right output", ["", "kill -ABRT $$"], "", "SIGABRT"),
+    fault("a segfault in a wrapper's child after the right output", ["", "code=139"], "", "crash"),
+    fault("a sanitizer's report after the right output", ["", r"printf '==1==ERROR: LeakSanitizer: detected memory leaks\n    #0 0x1 in f a.c:1\n' >&2"], "", "LeakSanitizer"),
+];
+
 /// What a way to run has come to. Its reports are in the files of [`REPORTS`].
 struct Ended {
     /// `None` if the runner goes on.
@@ -153,13 +168,26 @@ impl Ended {
 
 /// Returns the faults that a project has a test for, each with that test.
 fn rows(project: &Project) -> Vec<(Fault, String)> {
-    if project.is_wpt() {
-        return WPT_FAULTS.map(|fault| (fault, "wpt".into())).into();
+    let directory = match project.kind {
+        SuiteKind::Wpt => return WPT_FAULTS.map(|fault| (fault, "wpt".into())).into(),
+        SuiteKind::Tap => return TAP_FAULTS.map(|fault| (fault, "s".into())).into(),
+        SuiteKind::Test262 => "language",
+        SuiteKind::Records => "s",
+    };
+    let mut rows = Vec::new();
+    for mut fault in FAULTS {
+        let test = format!("{directory}/{}", fault.test);
+        // Records have no trials and no mark for the end, so the judge's pattern finds these.
+        if project.kind == SuiteKind::Records
+            && (fault.name.contains("silent") || fault.name.contains("swallowed"))
+        {
+            fault.words = "stdout does not match";
+        }
+        if project.tree.path(&format!("test/{test}.js")).exists() {
+            rows.push((fault, test));
+        }
     }
-    let rows = FAULTS.map(|fault| (fault, format!("language/{}", fault.test)));
-    let has_test =
-        |(_, test): &(Fault, String)| project.tree.path(&format!("test/{test}.js")).exists();
-    rows.into_iter().filter(has_test).collect()
+    rows
 }
 
 /// Checks a column. `run` gets the words that select tests, after the engine has got its fault.
@@ -240,6 +268,18 @@ fn wpt_after_the_list_was_written_on_the_healthy_engine() {
 }
 
 #[test]
+fn with_records() {
+    check_with(&Project::records(), &[]);
+}
+
+#[test]
+fn tap_after_the_list_was_written_on_the_healthy_engine() {
+    let project = Project::tap();
+    project.run(&["--write-expectations", "written.txt"]);
+    check_with(&project, &["--expectations", "written.txt"]);
+}
+
+#[test]
 fn with_retries() {
     check_with(&Project::new(), &[KNOWN, ["--retries", "1"]].concat());
 }
@@ -247,7 +287,12 @@ fn with_retries() {
 #[test]
 #[ignore = "needs confinement"]
 fn in_the_sandbox() {
-    for project in [Project::new(), Project::wpt()] {
+    for project in [
+        Project::new(),
+        Project::wpt(),
+        Project::records(),
+        Project::tap(),
+    ] {
         check_with(&project, &[&KNOWN[..], &["--sandbox"]].concat());
     }
 }
@@ -330,7 +375,9 @@ fn on_a_peer() {
     peer.start(&[]);
     let port = peer.ports().unwrap().work.to_string();
     check_elsewhere(&Project::new(), &own, &["--peer", &port]);
-    check_elsewhere(&Project::wpt(), &own, &["--peer", &port]);
+    for project in [Project::wpt(), Project::records(), Project::tap()] {
+        check_elsewhere(&project, &own, &["--peer", &port]);
+    }
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! A small test262, or a small WPT, with an engine in which faults can be planted.
+//! A small suite of each kind, with an engine in which faults can be planted.
 
 use std::fs;
 
@@ -80,6 +80,38 @@ test(() => assert_equals(sum(2, 2), 4), "sum");
 promise_test(wait, "wait");
 end();"#;
 
+/// The one file of the suite that prints TAP. It calls the same functions.
+const TAP_TEST: &str = r#"var count = 0, check = (name, ok) => print((ok ? "ok " : "not ok ") + ++count + " - " + name);
+begin();
+if (hasKnown) check("known", false);
+check("sum", sum(2, 2) === 4);
+end();
+print("1.." + count);
+quit(1);"#;
+
+/// The records of the suite that has those, for the files of [`RECORDED_TESTS`]. The second may also run out of memory.
+const RECORDS: &str = r#"{"name": "sum", "command": ["{shell}", "test/s/sum.js"], "judge": {"stdout": "^done$"}}
+{"name": "negative", "command": ["{shell}", "test/s/negative.js"], "judge": [{"exit-code": 1, "stdout": "SyntaxError"}, {"exit-code": "any", "stderr": "out of memory"}]}
+{"name": "known", "command": ["{shell}", "test/s/known.js"], "outcomes": "FAIL"}"#;
+
+const RECORDED_TESTS: [(&str, &str); 3] = [
+    (
+        "sum",
+        "if (sum(2, 2) !== 4) throw 'Test262Error'; print('done');",
+    ),
+    ("negative", "var NEGATIVE = ;"),
+    ("known", "var KNOWN; throw 1;"),
+];
+
+/// The kind of suite that a project has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum SuiteKind {
+    Test262,
+    Wpt,
+    Records,
+    Tap,
+}
+
 /// The JavaScript that each engine runs first. With `forcedExit`, it ends otherwise than its script asks for.
 const HEALTHY: &str = "var sum = (a, b) => a + b, later = (code) => { setTimeout(() => quit(code)); }; \
     var begin = () => {}, end = begin, wait = async () => {}, hasKnown = true, forcedExit; \
@@ -94,9 +126,10 @@ pub struct Defect {
     pub after: &'static str,
 }
 
-/// A checkout of test262 with an engine and its host.
+/// A suite with an engine and its host.
 pub struct Project {
     pub tree: Fixture,
+    pub kind: SuiteKind,
 }
 
 impl Project {
@@ -106,7 +139,10 @@ impl Project {
         fs::remove_dir_all(tree.path("test")).unwrap();
         tree.file("host.toml", HOST);
         tree.file("known.txt", "language/known FAIL\n");
-        let project = Self { tree };
+        let project = Self {
+            tree,
+            kind: SuiteKind::Test262,
+        };
         for (name, matter, code) in TESTS {
             project.test(name, matter, code);
         }
@@ -120,17 +156,39 @@ impl Project {
         tree.file("runner.toml", "wpt = '.'");
         tree.file("resources/testharness.js", support::wpt::HARNESS);
         tree.file("url/a.any.js", WPT_TEST);
-        tree.file("host.toml", "extends = 'builtin'");
         tree.file("known.txt", "wpt/url/a.any :: \"known\" FAIL\n");
-        fs::create_dir(tree.path("harness")).unwrap();
-        let project = Self { tree };
-        project.build(ENGINE, Defect::default());
-        project
+        Self::with_engine(tree, SuiteKind::Wpt)
     }
 
-    /// Whether the tests are those of [`Self::wpt`].
-    pub fn is_wpt(&self) -> bool {
-        self.tree.path("resources").exists()
+    /// Creates a project with the suite `s`, whose tests are records.
+    pub fn records() -> Self {
+        let tree = Fixture::empty();
+        let suite = "kind = 'list'\nrecords = true\nlist = 'cat {suite}/records'";
+        tree.file("test/s/suite.toml", suite);
+        tree.file("test/s/records", RECORDS);
+        for (name, code) in RECORDED_TESTS {
+            tree.file(&format!("test/s/{name}.js"), code);
+        }
+        tree.file("known.txt", "");
+        Self::with_engine(tree, SuiteKind::Records)
+    }
+
+    /// Creates a project with the suite `s`, whose one test prints TAP.
+    pub fn tap() -> Self {
+        let tree = Fixture::empty();
+        let suite = "kind = 'files'\nfiles = '*.js'\njudge.subtests = 'tap'";
+        tree.file("test/s/suite.toml", suite);
+        tree.file("test/s/a.js", TAP_TEST);
+        tree.file("known.txt", "s/a :: \"known\" FAIL\n");
+        Self::with_engine(tree, SuiteKind::Tap)
+    }
+
+    fn with_engine(tree: Fixture, kind: SuiteKind) -> Self {
+        tree.file("host.toml", "extends = 'builtin'");
+        fs::create_dir(tree.path("harness")).unwrap();
+        let project = Self { tree, kind };
+        project.build(ENGINE, Defect::default());
+        project
     }
 
     /// Writes the test `language/NAME`.

@@ -1,0 +1,301 @@
+//! Suites whose list command prints a JSON record for each test.
+
+use serde_json::{Value, json};
+use support::machine::Machine;
+use support::runs::text;
+use support::{Fixture, Ran, runner_path, says};
+
+const SUITE: &str = "kind = 'list'\nrecords = true\nlist = 'sh {suite}/list.sh'\n";
+
+/// Creates a tree with the suite `s`, which has these further keys, and whose lister prints these records.
+fn suite(keys: &str, records: impl Fn(&str) -> Vec<Value>) -> Fixture {
+    let tree = Fixture::empty();
+    tree.file("test/s/suite.toml", format!("{SUITE}{keys}"));
+    tree.file("test/s/list.sh", "cat test/s/records");
+    let records = records(tree.root().to_str().unwrap());
+    let lines: Vec<String> = records.iter().map(Value::to_string).collect();
+    tree.file("test/s/records", lines.join("\n"));
+    tree
+}
+
+/// Returns the record of a script for `sh`, with further fields.
+fn script(name: &str, script: &str, fields: Value) -> Value {
+    let mut record = fields;
+    record["name"] = name.into();
+    record["command"] = json!(["sh", "-c", script]);
+    record
+}
+
+/// Creates a suite in which each field of a record is needed for one test to pass.
+fn suite_with_all_fields() -> Fixture {
+    let keys = "env = { A = 'suite', B = 'suite' }\n[judge]\nstderr-not = 'warning'\nexit-code = 3";
+    let tree = suite(keys, |root| {
+        let file = format!("{root}/data/in");
+        let zero = json!({ "exit-code": 0 });
+        let env = json!({ "B": "own", "FILE": format!("x:{file}") });
+        let expected = json!({ "exit-code": 0, "expected": file });
+        let comment = json!({ "exit-code": 0, "comment": [{ "pattern": "(.+)", "stdout": "$1" }] });
+        vec![
+            script("default", "exit 3", json!({})),
+            script(
+                "env",
+                "[ $A$B = suiteown ] && cat ${FILE#x:}",
+                json!({ "env": env, "judge": zero }),
+            ),
+            script("cwd", "cat in", json!({ "cwd": "data", "judge": expected })),
+            script("stdin", "cat", json!({ "stdin": file, "judge": expected })),
+            script(
+                "paths",
+                &format!("cmp {file} {root}/data/../data/in"),
+                json!({ "judge": zero }),
+            ),
+            script(
+                "file",
+                "echo hello",
+                json!({ "file": "data/in", "judge": comment }),
+            ),
+            script(
+                "hidden",
+                "cat .hidden/a",
+                json!({ "inputs": [".hidden"], "judge": zero }),
+            ),
+            script(
+                "known",
+                "echo warning >&2; exit 3",
+                json!({ "outcomes": "FAIL", "reason": "bug 1" }),
+            ),
+            script(
+                "skipped",
+                "exit 1",
+                json!({ "outcomes": ["SKIP"], "reason": "bug 2" }),
+            ),
+        ]
+    });
+    tree.file("data/in", "hello\n");
+    tree.file(".hidden/a", "");
+    tree
+}
+
+const ALL_FIELDS_SUMMARY: &str = "9 tests: 7 passed, 1 known failure, 1 skipped";
+
+#[test]
+fn the_fields_of_a_record_replace_those_of_the_suite() {
+    let tree = suite_with_all_fields();
+    says(&tree.run(&[]), 0, &[ALL_FIELDS_SUMMARY]);
+    says(
+        &tree.subcommand(&["why", "s/skipped"]),
+        0,
+        &["bug 2", "suite.toml:3"],
+    );
+    tree.file("passes.txt", "s/known PASS");
+    says(
+        &tree.subcommand(&["--expectations", "passes.txt"]),
+        1,
+        &["FAIL  s/known"],
+    );
+}
+
+#[test]
+fn records_run_on_a_worker_whose_root_is_elsewhere() {
+    let tree = suite_with_all_fields();
+    // The worker sees this machine's files too, so a path that was not adapted would still work.
+    let root = tree.root().display().to_string();
+    let record = script(
+        "root",
+        &format!("[ $PWD = {root} ] && [ $R = $PWD ] && exit 3"),
+        json!({ "env": { "R": root } }),
+    );
+    tree.file(
+        "test/s/records",
+        format!("{}\n{record}", text(&tree, "test/s/records")),
+    );
+    let own = Machine::new();
+    let worker = format!(
+        "{} worker --store {}",
+        runner_path(),
+        own.path("store").display()
+    );
+    let mut command = tree.in_environment(runner_path());
+    command
+        .current_dir(tree.root())
+        .env("FLOTILLA_HOME", own.path(""));
+    command.args(["--local-jobs=0", "--launch", &worker]);
+    says(&Ran(command.output().unwrap()), 0, &["10 tests: 8 passed"]);
+}
+
+#[test]
+#[ignore = "needs confinement"]
+fn records_run_in_the_sandbox() {
+    let tree = suite_with_all_fields();
+    says(&tree.subcommand(&["--sandbox"]), 0, &[ALL_FIELDS_SUMMARY]);
+}
+
+#[test]
+fn a_record_sets_its_timeout_and_its_group() {
+    let tree = suite("timeout = 60", |_| {
+        vec![
+            script(
+                "hangs",
+                "exec tail -f /dev/null",
+                json!({ "timeout": 0.2, "outcomes": "TIMEOUT" }),
+            ),
+            script("a", "true", json!({ "group": "lock" })),
+        ]
+    });
+    says(
+        &tree.subcommand(&["--events=events"]),
+        0,
+        &["1 known failure"],
+    );
+    assert!(text(&tree, "events").contains(r#""group":"lock""#));
+}
+
+#[test]
+fn a_test_passes_if_it_meets_any_judge_of_its_list() {
+    let judge = json!({ "judge": [
+        {},
+        { "exit-code": "any", "stderr": "out of memory" },
+        { "exit-code": "crash", "stderr": "unhandlable" },
+    ]});
+    for (code, outcome) in [
+        ("true", "1 passed"),
+        ("echo out of memory >&2; exit 3", "1 passed"),
+        ("echo unhandlable >&2; kill -SEGV $$", "1 passed"),
+        ("echo other >&2; exit 3", "FAIL  s/a"),
+        ("echo unhandlable >&2; exit 3", "FAIL  s/a"),
+        ("echo out of memory >&2; kill -SEGV $$", "CRASH  s/a"),
+    ] {
+        let tree = suite("", |_| vec![script("a", code, judge.clone())]);
+        let exit_code = i32::from(outcome != "1 passed");
+        says(&tree.run(&["--stacks=0"]), exit_code, &[outcome]);
+    }
+}
+
+#[test]
+fn all_variants_of_records_run_unless_some_are_named() {
+    let tree = suite("", |_| {
+        vec![
+            script("a", "true", json!({})),
+            script("a", "false", json!({ "variant": "ion" })),
+            script("b", "true", json!({ "variant": "ion" })),
+            script("c", "true", json!({})),
+        ]
+    });
+    let list = |options: &[&str]| tree.run(&[&["--list"], options].concat()).stdout();
+    assert_eq!(list(&[]), "s/a (default)\ns/a (ion)\ns/b (ion)\ns/c\n");
+    assert_eq!(list(&["--variants=ion"]), "s/a (ion)\ns/b (ion)\n");
+    assert_eq!(list(&["--variants=default"]), "s/a (default)\ns/c\n");
+    assert_eq!(list(&["s/a (ion)"]), "s/a (ion)\n");
+    says(
+        &tree.run(&["--variants=ino"]),
+        5,
+        &["unknown variant 'ino'", "ion"],
+    );
+
+    tree.file("known.txt", "");
+    tree.file("runner.toml", "expectations = ['known.txt']");
+    says(
+        &tree.subcommand(&["--write-expectations"]),
+        1,
+        &["+ s/a (ion) FAIL"],
+    );
+    let ran = tree.subcommand(&[]);
+    says(&ran, 0, &["3 passed, 1 known failure"]);
+    assert_eq!(ran.stderr(), "");
+}
+
+#[test]
+fn flags_go_where_a_record_has_a_place_for_them() {
+    let tree = suite("variants = true", |_| {
+        vec![
+            json!({ "name": "engine", "command": ["{shell}", "a.js"] }),
+            json!({ "name": "word", "command": ["sh", "a.sh", "{flags}", "last"] }),
+            json!({ "name": "none", "command": ["true"] }),
+        ]
+    });
+    tree.file("runner.toml", "[variant-flags]\nion = ['--ion']");
+    let ran = tree.subcommand(&["list", "--json", "--variants=ion", "--extra-flags=-x"]);
+    let expected = [
+        r#""shell","--ion","-x","a.js""#,
+        r#""a.sh","--ion","-x","last""#,
+        "its command has no {flags}",
+        "--extra-flags is ignored in s",
+    ];
+    says(&ran, 0, &expected);
+}
+
+#[test]
+fn a_lister_may_leave_out_what_is_not_selected() {
+    let tree = suite("", |_| Vec::new());
+    let lister = r#"echo "$FLOTILLA_TEST_PREFIXES" >asked
+        for name in a/1 a/2 b/1; do
+          case $name in "$FLOTILLA_TEST_PREFIXES"*) echo '{"name": "'$name'", "command": ["true"]}'; esac
+        done"#;
+    tree.file("test/s/list.sh", lister);
+    let others = (1..=12).map(|number| format!("s/b/{number} (ion)\n"));
+    tree.file("known.txt", others.collect::<String>());
+    for (tests, asked, count) in [
+        ("s", "", "3 tests"),
+        ("s/a/*", "a/", "2 tests"),
+        ("s/b/1", "b/1", "1 test"),
+    ] {
+        says(&tree.run(&[tests]), 0, &[count]);
+        assert_eq!(text(&tree, "asked").trim_end(), asked);
+    }
+    assert_eq!(
+        tree.subcommand(&["s/a/1", "--expectations=known.txt"])
+            .stderr(),
+        ""
+    );
+    says(&tree.run(&["s/c"]), 2, &["no test matches 's/c'"]);
+}
+
+#[test]
+fn an_invalid_record_is_an_error_with_its_line() {
+    #[rustfmt::skip]
+    let cases = [
+        (r#"{"name": "a", "command": ["true"]}"#, "the test 'a' is listed twice"),
+        (r#"{"name": "a", "command": ["true"], "variant": "default"}"#, "listed twice"),
+        (r#"{"name": "b", "command": ["true"], "timout": 1}"#, "unknown field `timout`"),
+        (r#"{"name": "b", "command": []}"#, "the command is empty"),
+        (r#"{"name": "b", "command": "true"}"#, "expected a sequence"),
+        (r#"{"name": "", "command": ["true"]}"#, "the name is empty"),
+        (r#"{"name": "b"}"#, "missing field `command`"),
+        (r#"{"name": "b", "comm"#, "EOF while parsing"),
+        ("Loading...", "expected value"),
+        (r#"{"name": "b", "command": ["true"], "variant": "a,b"}"#, "the name of a variant"),
+        (r#"{"name": "b", "command": ["true"], "timeout": 0}"#, "more than 0"),
+        (r#"{"name": "b", "command": ["true"], "outcomes": "FALE"}"#, "FALE"),
+        (r#"{"name": "b", "command": ["true"], "env": {"A=B": ""}}"#, "environment variable"),
+        (r#"{"name": "b", "command": ["true"], "inputs": ["../a"]}"#, "outside the root"),
+        (r#"{"name": "b", "command": ["true"], "judge": {"exit": 1}}"#, "unknown field `exit`"),
+        (r#"{"name": "b", "command": ["true"], "judge": {"stdout": "("}}"#, "invalid regular expression"),
+        (r#"{"name": "b", "command": ["true"], "judge": []}"#, "the list of judges is empty"),
+        (r#"{"name": "b", "command": ["true"], "judge": [{}, {"stream": "both"}]}"#, "must agree"),
+    ];
+    let tree = suite("", |_| Vec::new());
+    let first = script("a", ": >ran", json!({}));
+    for (line, message) in cases {
+        tree.file("test/s/records", format!("{first}\n\n{line}\n"));
+        says(&tree.run(&[]), 5, &["line 3 of its output", message]);
+    }
+    tree.file("test/s/records", first.to_string());
+    for (lister, message) in [
+        ("cat test/s/records; exit 1", "exit code 1"),
+        ("", "lists no tests"),
+    ] {
+        tree.file("test/s/list.sh", lister);
+        says(&tree.run(&[]), 5, &[message]);
+    }
+    assert!(!tree.path("ran").exists());
+
+    tree.file(
+        "test/s/suite.toml",
+        format!("{SUITE}command = 'true {{name}}'"),
+    );
+    says(
+        &tree.run(&[]),
+        5,
+        &["`command` only applies to suites without records"],
+    );
+}

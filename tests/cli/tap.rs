@@ -1,0 +1,121 @@
+//! Subtests of suites that print TAP.
+
+use support::runs::text;
+use support::{Fixture, says};
+
+/// Creates a project with a list of known failures, whose test `s/a` is a script that gets the flags of its variant.
+fn project(script: &str) -> Fixture {
+    let tree = Fixture::empty();
+    let suite = "kind = 'files'\nfiles = '*.sh'\ncommand = 'sh {file} {flags}'\nvariants = true";
+    tree.file(
+        "test/s/suite.toml",
+        format!("{suite}\njudge.subtests = 'tap'"),
+    );
+    tree.file("test/s/a.sh", script);
+    tree.file("runner.toml", "expectations = ['known.txt']");
+    tree.file("known.txt", "");
+    tree
+}
+
+fn printing(tap: &str) -> String {
+    format!("printf '{tap}'; exit 1")
+}
+
+#[test]
+fn a_new_failure_in_a_file_with_known_ones_is_named_in_all_reports() {
+    let tree = project(&printing("1..3\nnot ok old\nok new\nok other # SKIP\n"));
+    says(&tree.subcommand(&["--write-expectations"]), 1, &[]);
+    assert_eq!(text(&tree, "known.txt"), "s/a :: \"old\" FAIL\n");
+    let counts = "3 subtests: 1 passed, 1 known failure, 1 skipped";
+    says(&tree.subcommand(&["--json-report=before"]), 0, &[counts]);
+
+    tree.file(
+        "test/s/a.sh",
+        printing("1..3\nnot ok old\nnot ok new\nok other\n"),
+    );
+    let ran = tree.subcommand(&["--junit=junit.xml", "--json-report=after"]);
+    says(&ran, 1, &["\"new\" is FAIL"]);
+    assert!(text(&tree, "junit.xml").contains("&quot;new&quot; is FAIL"));
+    says(
+        &tree.subcommand(&["diff", "before", "after"]),
+        1,
+        &["s/a :: \"new\""],
+    );
+
+    // A line for the whole file would excuse every failure in it.
+    tree.file("known.txt", "s/a FAIL");
+    says(&tree.subcommand(&[]), 1, &["\"new\" is FAIL"]);
+}
+
+#[test]
+fn a_subtest_that_fails_in_one_variant_is_not_excused_in_another() {
+    let tree = project("echo 1..1; [ $1 ] || [ -e broken ] && printf 'not '; echo ok jit");
+    let settings = "expectations = ['known.txt']\nvariants = 'default,ion'";
+    tree.file(
+        "runner.toml",
+        format!("{settings}\nvariant-flags.ion = ['--ion']"),
+    );
+    says(&tree.subcommand(&["--write-expectations"]), 1, &[]);
+    assert_eq!(text(&tree, "known.txt"), "s/a (ion) :: \"jit\" FAIL\n");
+    says(&tree.subcommand(&[]), 0, &["2 passed"]);
+    tree.file("broken", "");
+    says(
+        &tree.subcommand(&[]),
+        1,
+        &["FAIL  s/a (default)", "1 passed"],
+    );
+
+    tree.file("test/s/a.sh", "echo 1..1; echo ok jit");
+    says(&tree.subcommand(&["--write-expectations"]), 1, &[]);
+    assert_eq!(text(&tree, "known.txt"), "");
+}
+
+#[test]
+fn the_other_keys_of_the_judge_are_about_the_harness() {
+    let tree = project("echo 1..1; echo ok; echo warning >&2");
+    let suite = text(&tree, "test/s/suite.toml");
+    tree.file(
+        "test/s/suite.toml",
+        suite + "\njudge.stderr-not = 'warning'",
+    );
+    says(
+        &tree.subcommand(&[]),
+        1,
+        &["harness is ERROR: stderr contains"],
+    );
+}
+
+#[test]
+#[ignore = "needs node"]
+fn the_test_runner_of_node_needs_no_script() {
+    let tree = project("");
+    let command = "command = 'node --test --test-reporter=tap {file}'";
+    let suite = format!("kind = 'files'\nfiles = '*.mjs'\n{command}\njudge.subtests = 'tap'");
+    tree.file("test/s/suite.toml", suite);
+    let source = "import { describe, it } from 'node:test';
+        describe('sum', () => {
+          it('passes #1', () => {});
+          it('fails', () => { throw new Error('1 is not 2'); });
+          it.skip('skipped', () => {});
+          it.todo('later', () => { throw 1; });
+        });";
+    tree.file("test/s/a.mjs", source);
+    let ran = tree.subcommand(&[]);
+    says(
+        &ran,
+        1,
+        &[
+            "sum > fails\" is FAIL",
+            "1 is not 2",
+            "1 passed",
+            "2 skipped",
+        ],
+    );
+    tree.subcommand(&["--write-expectations"]);
+    says(&tree.subcommand(&[]), 0, &["1 test: 1 passed"]);
+    tree.file(
+        "test/s/a.mjs",
+        source.replace("#1', () => {", "#1', () => { throw 1;"),
+    );
+    says(&tree.subcommand(&[]), 1, &["sum > passes #1\" is FAIL"]);
+}
