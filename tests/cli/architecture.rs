@@ -21,7 +21,7 @@ const PORTABLE: [&str; 9] = [
 ];
 
 /// The parts of those folders that only Linux has.
-const LINUX_ONLY: [&str; 9] = [
+const LINUX_ONLY: [&str; 10] = [
     "actors/store/src/blobs",
     "actors/store/src/cleaning.rs",
     "actors/store/src/workspace",
@@ -31,6 +31,7 @@ const LINUX_ONLY: [&str; 9] = [
     "bin/run/src/linux",
     "bin/runner/commands/worker/serve.rs",
     "bin/runner/sandbox/boundary.rs",
+    "bin/runner/sandbox/hard_links.rs",
     "bin/runner/sandbox/paths.rs",
 ];
 
@@ -223,7 +224,11 @@ fn the_console_the_report_files_and_the_record_are_separate() {
 #[test]
 fn only_the_launch_of_a_test_prepares_its_process() {
     let words = ["fresh_dir", "preparation::command(", "Wiring::Terminal"];
-    let allowed = ["actors/execution/src/pool/launch.rs"];
+    // A record only notes that a test needs such a preparation.
+    let allowed = [
+        "actors/execution/src/pool/launch.rs",
+        "bin/report/src/record/form/test.rs",
+    ];
     assert_eq!(
         uses(
             &["actors/execution", "actors/remote", "bin"],

@@ -299,3 +299,62 @@ fn an_invalid_record_is_an_error_with_its_line() {
         &["`command` only applies to suites without records"],
     );
 }
+
+#[test]
+fn a_record_without_a_variant_says_nothing_about_the_other_variants() {
+    let tree = suite("", |_| {
+        vec![
+            script("a", "false", json!({ "outcomes": "FAIL" })),
+            script("a", "false", json!({ "variant": "ion" })),
+            script("b", "true", json!({ "outcomes": "SKIP" })),
+            script("b", "false", json!({ "variant": "ion" })),
+        ]
+    });
+    says(&tree.run(&[]), 1, &["FAIL  s/a (ion)", "FAIL  s/b (ion)"]);
+}
+
+#[test]
+fn a_new_list_excuses_only_the_variants_that_failed() {
+    let tree = suite("", |_| {
+        vec![
+            script("a", "true", json!({})),
+            script("a", "false", json!({ "variant": "ion" })),
+        ]
+    });
+    tree.subcommand(&["--write-expectations=known.txt"]);
+    assert!(text(&tree, "known.txt").ends_with("\ns/a (ion) FAIL\n"));
+
+    // The default variant has not run, so the line may still be needed for it.
+    tree.file("known.txt", text(&tree, "known.txt") + "s/a FAIL # bug 1\n");
+    tree.subcommand(&["--write-expectations=known.txt", "--variants=ion"]);
+    assert!(text(&tree, "known.txt").contains("s/a FAIL # bug 1"));
+}
+
+#[test]
+fn a_suite_without_any_selected_variant_is_named() {
+    let tree = suite("", |_| {
+        vec![script("a", "true", json!({ "variant": "ion" }))]
+    });
+    tree.file(
+        "test/t/suite.toml",
+        "kind = 'files'\nfiles = '*.sh'\ncommand = 'sh {file}'",
+    );
+    tree.file("test/t/a.sh", "false");
+    let ran = tree.subcommand(&["s", "t", "--variants=ion"]);
+    says(&ran, 0, &["the suite t has none of the selected variants"]);
+}
+
+#[test]
+fn update_keeps_the_output_of_another_ending_out_of_the_expected_file() {
+    let judges = json!([{ "expected": "out" }, { "expected": "out", "exit-code": 3 }]);
+    let tree = suite("", |_| {
+        vec![script(
+            "a",
+            "echo partial; exit 3",
+            json!({ "judge": judges }),
+        )]
+    });
+    tree.file("out", "whole\n");
+    says(&tree.subcommand(&["--update"]), 1, &["Not updated"]);
+    assert_eq!(text(&tree, "out"), "whole\n");
+}

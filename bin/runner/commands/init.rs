@@ -59,7 +59,7 @@ pub(crate) struct InitCommand {
     #[arg(long, value_name = "PATH")]
     shell: Option<PathBuf>,
 
-    /// Arguments that the engine needs before the file. The subcommands run and exec are found without this.
+    /// Arguments that the engine needs before the file. For test262 and WPT, the subcommands run and exec are found without this.
     #[arg(long, value_name = "FLAGS", allow_hyphen_values = true)]
     extra_flags: Vec<String>,
 
@@ -262,7 +262,8 @@ impl Project {
                 Err(CommandError::Plan(error)) if matches!(&*error, PlanError::Open(open) if open.is_no_engine()) =>
                 {
                     print(&format!(
-                        "{shell} does not run a file of JavaScript, so it is not the engine.\n"
+                        "{shell} does not run a file of JavaScript, so it is not the engine. If it needs arguments, \
+                         name them with --extra-flags.\n"
                     ))?;
                     self.shells.remove(0);
                 }
@@ -368,7 +369,9 @@ impl Project {
                 format!("shell = {}", quoted(&Path::new(".").join(shell))),
             ),
             Some(shell) => add(engine, format!("shell = {}", quoted(shell))),
-            None if self.needs_host() => add(engine, "# shell = \"build/myjs\"".into()),
+            None if self.needs_host() || self.has_suites => {
+                add(engine, "# shell = \"build/myjs\"".into())
+            }
             None => {}
         }
         if !self.extra_flags.is_empty() {

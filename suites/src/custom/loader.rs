@@ -388,6 +388,18 @@ impl Open for CustomOpening<'_> {
                 self.name
             ));
         }
+        let mut own = tables
+            .entries
+            .iter()
+            .chain(expect_file.iter().flat_map(|file| &file.entries));
+        if records.lacks_flags
+            && (!config.flags.is_empty() || own.any(|entry| !entry.flags.is_empty()))
+        {
+            warnings.push(format!(
+                "`flags` is ignored in {} for the records whose command has no {{flags}}",
+                self.name
+            ));
+        }
         if opening.is_whole {
             let names = listed.iter().map(|test| test.name.as_str());
             let files = std::iter::once(&tables).chain(&expect_file);

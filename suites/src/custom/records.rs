@@ -99,6 +99,13 @@ impl Records {
                 added.map_err(|message| ListError::Record { line, message })?;
             }
         }
+        // Beside records that name variants, one that names none is about the default variant alone.
+        for entry in &mut reader.records.entries {
+            let records = &reader.tests[reader.by_name[&entry.text]].records;
+            if records.iter().any(|record| record.variant.is_some()) {
+                entry.variant_name.get_or_insert_with(|| DEFAULT.into());
+            }
+        }
         Ok((
             Self {
                 text,

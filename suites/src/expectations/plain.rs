@@ -345,6 +345,8 @@ pub struct ListLines {
     layers: BTreeMap<String, Layer>,
     /// The entries that are about a variant and mode that ran.
     tried: BTreeSet<usize>,
+    /// Those of them for which that is all there is to know: they name the variant, or the default one ran.
+    settled: BTreeSet<usize>,
     /// The entries that are about a test that was skipped, or that ran only in other variants and modes.
     untried: BTreeSet<usize>,
 }
@@ -357,6 +359,7 @@ impl ListLines {
             file,
             layers: BTreeMap::new(),
             tried: BTreeSet::new(),
+            settled: BTreeSet::new(),
             untried: BTreeSet::new(),
         })
     }
@@ -364,8 +367,13 @@ impl ListLines {
     /// Notes that a test ran in a variant and mode.
     pub fn ran(&mut self, test: &str, variant: &str, strict: bool) {
         for index in self.entries_of(test) {
-            if self.file.entries[index].covers(variant, strict) {
+            let entry = &self.file.entries[index];
+            let is_covered = entry.covers(variant, strict);
+            if is_covered {
                 self.tried.insert(index);
+            }
+            if is_covered && (entry.variant_name.is_some() || variant == crate::kind::DEFAULT) {
+                self.settled.insert(index);
             } else {
                 self.untried.insert(index);
             }
@@ -392,7 +400,7 @@ impl ListLines {
     pub fn remaining(&self, is_narrowed: bool) -> BTreeSet<usize> {
         let stays = |(index, entry): &(usize, &Entry)| {
             let is_settled =
-                self.tried.contains(index) && !entry.is_pattern() && !is_wpt_file(entry);
+                self.settled.contains(index) && !entry.is_pattern() && !is_wpt_file(entry);
             !is_settled && (is_narrowed || self.untried.contains(index))
         };
         self.file

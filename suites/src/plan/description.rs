@@ -87,6 +87,9 @@ impl Description {
     }
 }
 
+/// More programs than this are only counted. Each record of a suite may have its own.
+const MAX_NAMED_PROGRAMS: usize = 20;
+
 impl Tree {
     /// Returns a description of this tree and of the selected tests.
     pub fn description(&self) -> Description {
@@ -98,6 +101,8 @@ impl Tree {
             // Only custom suites whose tests are programs have no engine.
             engine: if engines.is_empty() {
                 "programs of their own".into()
+            } else if engines.len() > MAX_NAMED_PROGRAMS {
+                format!("{} programs", engines.len())
             } else {
                 Vec::from_iter(engines).join(", ")
             },

@@ -61,9 +61,18 @@ impl Tree {
         let mut narrowing = Narrowing::new(&run, exclusions, &known)?;
         chosen.retain(|suite| narrowing.may_leave(&suite.name));
         let mut of_tests = Vec::new();
+        let mut with_own_variants = Vec::new();
         for suite in &mut chosen {
-            let filter = NameFilter::new(selectors_of(&selectors, &suite.name));
-            of_tests.extend(suite.open.named_variants(&filter)?);
+            // A variant that the user names may occur only in tests that are not selected.
+            let filter = match run.options.select.variants {
+                Some(_) => NameFilter::default(),
+                None => NameFilter::new(selectors_of(&selectors, &suite.name)),
+            };
+            let own = suite.open.named_variants(&filter)?;
+            if !own.is_empty() {
+                with_own_variants.push(suite.name.clone());
+            }
+            of_tests.extend(own);
         }
         let selected = selected_variants(&run, &of_tests)?;
         if chosen.is_empty() {
@@ -122,14 +131,19 @@ impl Tree {
             }
         }
         for suite in &suites {
-            if run.rules.layout == Layout::Plain
+            let name = &suite.name;
+            if with_own_variants.contains(name) {
+                // Its records say in which variants it runs.
+            } else if selected.is_empty() {
+                warnings.push(format!(
+                    "the suite {name} has none of the selected variants"
+                ));
+            } else if run.rules.layout == Layout::Plain
                 && suite.info.variants == VariantChoice::only_default()
-                && of_tests.is_empty()
                 && !names(&selected).contains(&DEFAULT)
             {
                 warnings.push(format!(
-                    "the suite {} runs only in the variant default, which is not selected",
-                    suite.name
+                    "the suite {name} runs only in the variant default, which is not selected"
                 ));
             }
             not_understood.extend_from_slice(suite.status.own().not_understood());

@@ -88,6 +88,7 @@ fn build(build: &BuildHeader, is_brief: bool) -> Vec<String> {
     } = build;
     let of = clause(" for ", product.as_ref(), "");
     let variants = match variants.as_slice() {
+        [] => String::new(),
         [only] if product.is_none() && only == "default" => String::new(),
         variants => format!("; variants: {}", variants.join(", ")),
     };

@@ -328,8 +328,18 @@ impl Expectations {
                 .is_some_and(|test| has_other_mode(test, parts));
             lines.extend(lines_of(&listed_name(name, &halves), parts, has_other));
         }
-        for (_, written, subtests) in self.subtests() {
-            lines.extend(subtests.new_lines(&written));
+        for (name, variants) in &self.subtests {
+            let name = written(name);
+            let lines_of = |subtests: &EndedSubtests| subtests.new_lines(&name);
+            let common = variants.get(DEFAULT_VARIANT).map(lines_of);
+            match common.filter(|common| variants.values().all(|own| lines_of(own) == *common)) {
+                Some(common) => lines.extend(common),
+                None => {
+                    for (variant, subtests) in variants {
+                        lines.extend(subtests.new_lines(&format!("{name} ({variant})")));
+                    }
+                }
+            }
         }
         lines
     }
@@ -558,8 +568,23 @@ fn has_other_mode(test: &ListedTest, ran: &BTreeMap<TestPart, Ended>) -> bool {
     test.parts.iter().any(|part| !ran_in(part.strict))
 }
 
-/// Returns the lines of a test in a new list: one for each mode if the modes differ, or if only one of them ran.
+/// Returns the lines of a test in a new list: one for each mode if the modes differ, or if only one of them ran. Likewise for
+/// variants, unless all have ended like the default one: a common line would excuse a failure in a variant that passes.
 fn lines_of(name: &str, parts: &BTreeMap<TestPart, Ended>, has_other_mode: bool) -> Vec<String> {
+    let is_like_default = |(part, ended): (&TestPart, &Ended)| {
+        let default = TestPart {
+            variant: DEFAULT_VARIANT.into(),
+            strict: part.strict,
+        };
+        let default = parts.get(&default);
+        default.is_some_and(|default| default.outcomes == ended.outcomes)
+    };
+    if !parts.iter().all(is_like_default) {
+        let listed = parts.iter().filter(|(_, ended)| ended.is_notable());
+        return listed
+            .map(|(part, ended)| format!("{name} ({part}) {}", ended.words()))
+            .collect();
+    }
     let of_mode = |strict: Option<bool>| {
         let mut all = Ended::default();
         for (_, ended) in parts

@@ -9,13 +9,14 @@ use std::fs::{self, Permissions};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use flotilla_judge::{judge, node, replace};
 use flotilla_messages::{
     Arg, CompareBy, Event, EventKind, Judge, NodeJudge, NodeTemplate, Outcome, Output, Program,
     Reporter, RunEnd, Stream, TestCase, TestReport,
 };
+use flotilla_os::files::FileStamp;
 use flotilla_os::{Access, Destination, PathExt, ReadRoot, WriteRoot};
 
 use super::delivery::Delivery;
@@ -198,14 +199,15 @@ impl Regenerate {
         });
     }
 
-    /// Whether a file has changed during the run. Its time shows that for changes before its test ended, and its content
-    /// for later ones that keep an old time, such as a rename.
+    /// Whether a file has changed during the run. The content is compared too, since Windows keeps the time in a rename.
     fn was_edited(&self, path: &Path) -> bool {
-        let Ok(modified) = path.metadata().and_then(|file| file.modified()) else {
+        let Ok(file) = path.metadata() else {
             return false;
         };
+        let nanoseconds = FileStamp::from(&file).changed.try_into();
+        let changed = UNIX_EPOCH + Duration::from_nanos(nanoseconds.unwrap_or_default());
         let content = self.context.root.read(path).unwrap_or_default();
-        (self.started..SystemTime::now()).contains(&modified)
+        (self.started..SystemTime::now()).contains(&changed)
             || content != *self.replaced.get(path).unwrap_or(&Vec::new())
     }
 
@@ -349,7 +351,12 @@ fn checked(case: &TestCase, output: &Output, old: &[u8], new: Vec<u8>) -> Update
             Update::Left(FAILS.into())
         };
     }
-    let judged = judge(&case.judge, output, Some(&new));
+    // The further entries of a list of judges accept other endings, such as running out of memory. That is no output to keep.
+    let mut first = case.judge.clone();
+    if let Judge::Checks(checks) = &mut first {
+        checks.alternatives.clear();
+    }
+    let judged = judge(&first, output, Some(&new));
     match judged.outcome {
         Outcome::Pass => Update::New(new),
         _ => Update::Left(judged.why.unwrap_or_else(|| "it would still fail".into())),

@@ -105,7 +105,7 @@ impl<'a> Judging<'a> {
     fn with_alternatives(
         &self,
         output: &Output,
-        first: Judgement,
+        mut first: Judgement,
         regexes: &RegexCache,
     ) -> Judgement {
         let accepts =
@@ -119,6 +119,14 @@ impl<'a> Judging<'a> {
                 if let Some(accepted) = judgement.filter(accepts) {
                     return accepted;
                 }
+            }
+            if let Some(why) = &mut first.why
+                && !checks.alternatives.is_empty()
+                && output.stdout.cut() + output.stderr.cut() > 0
+            {
+                why.push_str(
+                    "; the other judges cannot read output that is longer than --max-output",
+                );
             }
         }
         first

@@ -116,7 +116,9 @@ impl Matcher<'_> {
             _ => return Ok(found),
         };
         let skipped = &self.text[within.start..found.start];
-        let breaks = memchr::memchr2_iter(b'\n', b'\r', skipped).count();
+        // LF CR is one line break.
+        let pairs = memchr::memmem::find_iter(skipped, b"\n\r").count();
+        let breaks = memchr::memchr2_iter(b'\n', b'\r', skipped).count() - pairs;
         if breaks != wanted_breaks {
             let why = format!(
                 "first matches in {}, but the previous match ends in {}",
@@ -183,6 +185,10 @@ impl Matcher<'_> {
     ) -> Result<Option<Range<usize>>, Failure> {
         let unchecked = |error| Failure::unchecked(directive, error);
         let source = self.regex_of(directive).map_err(unchecked)?;
+        // LLVM cannot compile a pattern that consists of empty variables.
+        if source.is_empty() {
+            return Err(unchecked(CheckError::Unsupported));
+        }
         // As in LLVM, `^` and `$` also match at the ends of the part.
         let part = &self.text[within.clone()];
         let found = posix::find(&source, part, &mut self.variables).map_err(unchecked)?;

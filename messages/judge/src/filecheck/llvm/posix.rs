@@ -15,23 +15,25 @@ use crate::filecheck::pattern::CheckError;
 use crate::text::constant_regex;
 
 /// The expressions that mean the same to LLVM and to the crate `regex`. This leaves out back references, escaped letters,
-/// repeated repetitions, counts above 199, backslashes in sets, and all that is not ASCII.
+/// repeated repetitions, counts above 199, `[:cntrl:]`, backslashes in sets, and all that is not ASCII.
 static COMMON: LazyLock<Regex> = LazyLock::new(|| {
     constant_regex(
         r"(?x) ^ (?: [(|^$] | (?:
             [\ -~&&[^\\\[({|^$*+?]]
             | \\ [[:punct:]\ &&[^<>]]
             | \[ \^? -? (?:
-                \[: (?:al(?:num|pha)|blank|cntrl|x?digit|graph|lower|print|punct|space|upper) :\]
+                \[: (?:al(?:num|pha)|blank|x?digit|graph|lower|print|punct|space|upper) :\]
                 | [\ -~&&[^\[\]\\^&~-]] (?: - [[:alnum:]] )?
               )+ -? \]
           ) (?: [*+?] | \{ 1?[0-9]{1,2} (?: , (?:1?[0-9]{1,2})? )? \} )? )+ $",
     )
 });
 
-/// An empty alternative, which LLVM rejects.
-static EMPTY_ALTERNATIVE: LazyLock<Regex> =
-    LazyLock::new(|| constant_regex(r"(?:^|[^\\][(|]|^\()(?:[|)]|$)"));
+/// What LLVM rejects or treats otherwise, in an expression without escapes: an empty alternative, a count of zero, and a
+/// repeated anchor.
+static DIFFERENT: LazyLock<Regex> =
+    LazyLock::new(|| constant_regex(r"(?:^|[(|])(?:[|)]|$)|\{0+(?:,0+)?\}|[$^]\)+[*+?{]"));
+static ESCAPE: LazyLock<Regex> = LazyLock::new(|| constant_regex(r"\\."));
 
 /// The start of a negated set, or else an escaped character, which must not be taken for such a start.
 static NEGATION: LazyLock<Regex> = LazyLock::new(|| constant_regex(r"\\.|\[\^-?"));
@@ -39,7 +41,7 @@ static NEGATION: LazyLock<Regex> = LazyLock::new(|| constant_regex(r"\\.|\[\^-?"
 /// Translates an expression to the syntax of the crate `regex`. Returns `None` if it is invalid or not supported.
 pub(super) fn translate(posix: &str) -> Option<String> {
     if !COMMON.is_match(posix)
-        || EMPTY_ALTERNATIVE.is_match(posix)
+        || DIFFERENT.is_match(&ESCAPE.replace_all(posix, "x"))
         || regex_syntax::parse(posix).is_err()
     {
         return None;

@@ -18,6 +18,8 @@ fn verdicts_are_those_of_llvm() {
         ("CHECK: a\r\nCHECK-NEXT: b\r\n", "a\r\nb\r\n", true),
         ("CHECK: a\nCHECK-NEXT: c", "a\nb\nc", false),
         ("CHECK: a\nCHECK-NEXT: b", "a b\nb", false),
+        ("CHECK: a\nCHECK-NEXT: b", "a\n\rb", true),
+        ("CHECK: a[[X:b*]]\nCHECK: [[X]]", "a", false),
         ("CHECK: a\nCHECK-SAME: b", "a b", true),
         ("CHECK: a\nCHECK-SAME: b", "a\nb", false),
         ("CHECK: a\nCHECK-EMPTY:\nCHECK-NEXT: b", "a\n\nb", true),
@@ -72,6 +74,10 @@ fn what_is_invalid_or_not_implemented_fails_with_its_line() {
         "CHECK: {{a)(}}",
         "CHECK: {{[[:word:]]}}",
         "CHECK: {{a",
+        "CHECK: [[X:b{0}]]a",
+        "CHECK: {{[[:cntrl:]]}}",
+        "CHECK: {{($){2} ?}}",
+        r"CHECK: {{\\(|b)a}}",
     ] {
         let why = why(&format!("CHECK: 1\n{line}"), "1 ab a\n");
         assert!(why.contains("line 2 of the test"), "{line}: {why}");

@@ -18,9 +18,14 @@ use crate::text::constant_regex;
 /// part of the name.
 static TEST_POINT: LazyLock<Regex> = LazyLock::new(|| {
     constant_regex(
-        r"^(?<not>not )?ok(?:\s+(?<number>[0-9]+))?(?:\s+-)?(?<name>\s.*?)??(?:\s+#\s*(?<directive>(?i:skip|todo).*)|\s+# time=\S+)?$",
+        r"^(?<not>not )?ok(?:\s+(?<number>[0-9]+))?(?:\s+-)?(?<name>\s.*?)??(?:\s+#\s*(?<directive>(?i:skip|todo\b).*)|\s+# time=\S+)?$",
     )
 });
+/// The directives that excuse a failure. After `ok`, TAP also allows words such as `Skipped:`.
+static EXCUSE: LazyLock<Regex> = LazyLock::new(|| constant_regex(r"^(?i:skip|todo)\b"));
+/// The lines that must not be overlooked, however they are indented.
+static FAILURE: LazyLock<Regex> =
+    LazyLock::new(|| constant_regex(r"^\s*(?:not ok\b|(?i:bail out!))"));
 static PLAN: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(r"^1\.\.(?<count>[0-9]+)\s*(?:#\s*(?<reason>.*))?$"));
 /// The key of a YAML block that explains a failure. A value on further lines begins with `|` or `>`.
@@ -35,6 +40,14 @@ const MAX_DEPTH: usize = 100;
 
 /// Why the output as a whole does not pass, with the status for its harness.
 type TapError = (SubtestStatus, String);
+
+/// Such a block may have swallowed failures.
+fn unclosed_yaml() -> TapError {
+    (
+        SubtestStatus::Error,
+        "a YAML block has no `...` at its end".into(),
+    )
+}
 
 /// The state between two lines.
 #[derive(Debug)]
@@ -57,6 +70,8 @@ struct Document {
     /// The index of its first subtest among the results.
     start: usize,
     plan: Option<usize>,
+    /// Whether the plan came after test points, so that no more may follow.
+    is_closed: bool,
     numbers: BTreeSet<usize>,
 }
 
@@ -96,19 +111,36 @@ impl TapReader {
         if records.harness.is_some() || records.is_overfull || text.is_empty() {
             return;
         }
-        if let Some(block) = self.yaml.take()
-            && indent >= block
-        {
-            if indent > block || text != "..." {
-                self.yaml = Some(block);
-                self.read_yaml(text, indent > block, records);
+        let read = match self.yaml {
+            Some(block) if indent < block => Err(unclosed_yaml()),
+            Some(block) => {
+                if indent == block && text == "..." {
+                    self.yaml = None;
+                } else {
+                    self.read_yaml(text, indent > block, records);
+                }
+                Ok(())
             }
-        } else if text == "---" && indent % INDENT == 2 {
-            self.yaml = Some(indent);
-        } else if indent.is_multiple_of(INDENT)
-            && indent / INDENT <= MAX_DEPTH
-            && let Err((status, why)) = self.read_tap(text, indent / INDENT, records)
-        {
+            None if text == "---" && indent % INDENT == 2 => {
+                self.yaml = Some(indent);
+                Ok(())
+            }
+            None if indent.is_multiple_of(INDENT)
+                && indent / INDENT <= MAX_DEPTH
+                && !text.starts_with('\t') =>
+            {
+                self.read_tap(text, indent / INDENT, records)
+            }
+            None if FAILURE.is_match(text) => Err((
+                SubtestStatus::Error,
+                format!(
+                    "this is not indented by a multiple of {INDENT} spaces: {}",
+                    text.trim()
+                ),
+            )),
+            None => Ok(()),
+        };
+        if let Err((status, why)) = read {
             let why = format!("{why} (line {} of the output)", self.line);
             records.error = Some(why.clone());
             records.harness = Some((status, why));
@@ -139,7 +171,9 @@ impl TapReader {
         }
         if let Some(plan) = PLAN.captures(text) {
             let count = plan["count"].parse().unwrap_or(usize::MAX);
-            if self.document(depth, records).plan.replace(count).is_some() {
+            let document = self.document(depth, records);
+            document.is_closed = !document.numbers.is_empty();
+            if document.plan.replace(count).is_some() {
                 return Err((SubtestStatus::Error, "the TAP has two plans".into()));
             }
             // Without a reason, no tests are more likely an accident than a skip.
@@ -157,7 +191,12 @@ impl TapReader {
         records: &mut Records,
     ) -> Result<(), TapError> {
         let part = |name| point.name(name).map_or("", |part| part.as_str().trim());
-        let numbers = &mut self.document(depth, records).numbers;
+        let document = self.document(depth, records);
+        if document.is_closed {
+            let why = "the plan is in the middle of the test points";
+            return Err((SubtestStatus::Error, why.into()));
+        }
+        let numbers = &mut document.numbers;
         let number = part("number").parse().unwrap_or(numbers.len() + 1);
         if !numbers.insert(number) {
             return Err((
@@ -172,8 +211,9 @@ impl TapReader {
         let directive = part("directive");
         let status = match (part("not"), directive.as_bytes()) {
             ("", [] | [b't' | b'T', ..]) => SubtestStatus::Pass,
-            (_, []) => SubtestStatus::Fail,
-            _ => SubtestStatus::Skip,
+            ("", _) => SubtestStatus::Skip,
+            _ if EXCUSE.is_match(directive) => SubtestStatus::Skip,
+            _ => SubtestStatus::Fail,
         };
 
         // This is the parent of all deeper test points since the last one of its level.
@@ -184,7 +224,7 @@ impl TapReader {
         if records.reserve_name((records.subtests.len() - start) * name.len()) {
             for child in &mut records.subtests[start..] {
                 child.name = child.name.take().map(|own| format!("{name} > {own}"));
-                if !directive.is_empty() && child.status == SubtestStatus::Fail {
+                if EXCUSE.is_match(directive) && child.status == SubtestStatus::Fail {
                     child.status = SubtestStatus::Skip;
                 }
             }
@@ -210,7 +250,10 @@ impl TapReader {
 
     /// Sets the result of the harness. Returns whether `exit` is right for the subtests.
     pub fn finish(self, records: &mut Records, exit: Exit) -> bool {
-        let ended = self.documents.iter().try_for_each(Document::check_plan);
+        let ended = match self.yaml {
+            Some(_) => Err(unclosed_yaml()),
+            None => self.documents.iter().try_for_each(Document::check_plan),
+        };
         let harness = ended.err().unwrap_or((SubtestStatus::Pass, String::new()));
         let (status, _) = records.harness.get_or_insert(harness);
         // Most frameworks report failed subtests by their exit code too.

@@ -144,3 +144,19 @@ proptest! {
         prop_assert!(why.starts_with("FAIL"), "{why}");
     }
 }
+
+#[test]
+fn no_failure_is_overlooked_in_odd_output() {
+    for tap in [
+        "1..1\nnot ok 1 - handles # skipped elements",
+        "1..1\nnot ok 1 - parse #todolist",
+        "1..1\nok 1\n  Bail out! x",
+        "1..1\n\tnot ok 1 - child\nok 1",
+        "1..2\nok 1\n  ---\n    not ok 1 - child\nok 2",
+        "1..1\nok 1\n  ---\n    not ok 1 - child",
+        "ok 1\n1..2\nok 2",
+    ] {
+        let (outcome, _) = judged(tap, 0, &[]);
+        assert!(outcome.starts_with("FAIL"), "{tap}: {outcome}");
+    }
+}
