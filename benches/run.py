@@ -18,12 +18,13 @@ import engines
 import failures
 import local
 import peers
+import pool
 from measuring import Failed, Lacking, run
 
 HERE = Path(__file__).resolve().parent
 BEGIN = "<!-- The table begins: benches/run.py --write -->"
 END = "<!-- The table ends. -->"
-CURRENT = local.BENCHMARKS + engines.BENCHMARKS + peers.BENCHMARKS + failures.BENCHMARKS
+CURRENT = local.BENCHMARKS + engines.BENCHMARKS + peers.BENCHMARKS + pool.BENCHMARKS + failures.BENCHMARKS
 
 
 def path(text):

@@ -30,3 +30,5 @@ mod manual;
 #[cfg(all(feature = "peerd", target_os = "linux"))]
 pub mod peerd;
 pub mod runner;
+#[cfg(target_os = "linux")]
+pub mod work;

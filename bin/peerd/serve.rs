@@ -2,15 +2,14 @@
 
 use std::io;
 use std::pin::pin;
-use std::time::Duration;
 
 use actix_rt::signal::unix::{Signal, SignalKind, signal};
-use flotilla_daemon::work::{Patience, WorkSettings};
+use flotilla_daemon::work::WorkSettings;
 use flotilla_daemon::{Daemon, DaemonEvent, Settings, UdpSettings};
-use flotilla_net::link::SHUTTING_DOWN;
+use flotilla_messages::wire::Farewell;
 use flotilla_net::trust::identity::{Claim, Home, Ports};
 use flotilla_os::host_name;
-use flotilla_sandbox::limits::{JobLimits, delegated_cgroup};
+use flotilla_sandbox::limits::delegated_cgroup;
 use sd_notify::NotifyState;
 
 use crate::peerd::cli::ServeArgs;
@@ -19,7 +18,7 @@ use crate::peerd::error::{CLOSE_TIMEOUT, CommandError, ServeError};
 use crate::peerd::logging::{Logs, Terminal};
 use crate::peerd::web::WebServer;
 use crate::peerd::{self, control};
-use flotilla_run::helper_commands;
+use crate::work::Work;
 
 /// Runs the daemon until a signal or a command ends it.
 pub fn run(home: &Home, args: &ServeArgs, background: bool) -> Result<(), CommandError> {
@@ -125,46 +124,17 @@ async fn daemon_settings(settings: &config::Settings) -> Settings {
 }
 
 /// The settings for tests of other machines. This program is also their built-in shell and job process.
-fn work_settings(work: &config::Work) -> WorkSettings {
+fn work_settings(work: &Work) -> WorkSettings {
     log::info!("limits of a job: {}", work.limits());
     let cgroups = delegated_cgroup()
         .inspect(|_| log::info!("jobs are limited by cgroups"))
         .inspect_err(|error| log::info!("jobs are limited without cgroups: {error}"));
-    let own = WorkSettings {
-        job_process: helper_commands::job_process_command(),
-        confine: work.confine.into(),
-        network: work.network.into(),
-        limits: JobLimits {
-            cgroups: cgroups.ok(),
-            ..work.limits()
-        },
-        store_limit: work.store_bytes(),
-        store_age: work.store_age(),
-        workspace_limit: work.workspace_bytes(),
-        workspace_age: work.workspace_age(),
-        clients: work.clients(),
-        patience: Patience {
-            test: Duration::from_secs(work.max_test_seconds.get().into()),
-            ..Patience::default()
-        },
-        drain: Duration::from_secs(work.drain.into()),
-        env: work
-            .env
-            .iter()
-            .map(|(name, value)| (name.into(), value.into()))
-            .collect(),
-        ..WorkSettings::default()
-    };
-    match flotilla_os::machine::program_path() {
-        Ok(program) => WorkSettings {
-            builtin: helper_commands::shell_command(&program),
-            ..own
-        },
-        Err(error) => {
-            log::warn!("cannot find this program's path, so there is no built-in shell: {error}");
-            own
-        }
-    }
+    let program = flotilla_os::machine::program_path().inspect_err(|error| {
+        log::warn!("cannot find this program's path, so there is no built-in shell: {error}");
+    });
+    let mut settings = work.settings(program.as_deref().ok());
+    settings.limits.cgroups = cgroups.ok();
+    settings
 }
 
 async fn run_daemon(
@@ -233,7 +203,7 @@ async fn run_daemon(
     log::info!("shutting down ({reason})");
     notify_manager(NotifyState::Stopping);
     let mut stopped = pin!(async {
-        daemon.stop(SHUTTING_DOWN).await;
+        daemon.stop(Farewell::ShuttingDown).await;
         if let Some(page) = page {
             page.stop(false).await;
         }

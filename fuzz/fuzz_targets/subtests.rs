@@ -12,7 +12,7 @@ fuzz_target!(|printed: &[u8]| {
         let output = Output { stdout: Captured::whole(parts.concat()), ..Output::default() };
         judge(&Judge::Subtests(SubtestExpectation::default()), &output, None)
     };
-    let tap = Judge::Checks(Checks { tap: Some(Tap { root: "/".into(), ..Tap::default() }), ..Checks::default() });
+    let tap = Judge::Checks(Checks { tap: Some(Box::new(Tap { root: "/".into(), ..Tap::default() })), ..Checks::default() });
     let output = Output { stdout: Captured::whole([printed, b"\nnot ok\n"].concat()), ..Output::default() };
     assert_eq!(judge(&tap, &output, None).outcome, Outcome::Fail);
 

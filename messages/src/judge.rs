@@ -200,7 +200,7 @@ pub struct Checks {
     pub google_test: Option<String>,
     /// Set if standard output is TAP, whose test points are subtests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub tap: Option<Tap>,
+    pub tap: Option<Box<Tap>>,
     /// Further sets of checks. If these checks fail, the test still passes if it meets one of those.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub alternatives: Vec<Self>,

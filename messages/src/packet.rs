@@ -12,11 +12,11 @@ use std::fmt;
 use ed25519_dalek::{Signature, Signer, SigningKey};
 use serde::{Deserialize, Serialize};
 
-use crate::ExecSettings;
 use crate::fingerprint::{Fingerprint, KeyError, key_from_bytes};
 use crate::inputs::{Base, Digest};
-use crate::untrusted::{NAME, untrusted_text};
+use crate::untrusted::{NAME, SHORT, untrusted_text};
 use crate::wire::{CborError, from_cbor, to_cbor};
+use crate::{ExecSettings, Exit};
 
 /// Domain separation: prevents a packet's signature from being valid for anything else signed by the same key.
 const DOMAIN: &[u8] = b"flotilla work packet v1\0";
@@ -81,6 +81,8 @@ pub struct Native {
     pub level: u8,
     /// Commands that must succeed before the first lease; the first word of each is a path below the root.
     pub probes: Vec<Vec<String>>,
+    /// What the engines that are scripts must answer.
+    pub fingerprints: Vec<EngineFingerprint>,
     /// Directories below the root with libraries that were sent along; searched before all others.
     pub libraries: Vec<String>,
     /// Directories below the root whose content is outside the root on the client.
@@ -105,6 +107,61 @@ pub struct Elsewhere {
     pub path: String,
 }
 
+/// A command by which a peer checks that a script starts the same engine there as on the client.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EngineFingerprint {
+    /// The command; its first word is a path below the root.
+    pub argv: Vec<String>,
+    /// The answer on the client.
+    pub answer: VersionAnswer,
+}
+
+impl EngineFingerprint {
+    /// Describes how the answer on a peer differs; `None` if it is the same.
+    pub fn difference(&self, there: &VersionAnswer) -> Option<String> {
+        let shown = |answer: &VersionAnswer| {
+            format!(
+                "{:?} ({})",
+                untrusted_text(&answer.text, SHORT),
+                answer.exit
+            )
+        };
+        (*there != self.answer).then(|| {
+            format!(
+                "it has another engine: {} prints {} there, and {} on the runner's machine (fingerprint-args in runner.toml)",
+                self.argv.join(" "),
+                shown(there),
+                shown(&self.answer)
+            )
+        })
+    }
+}
+
+/// What an engine answers when it is asked for its version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VersionAnswer {
+    /// How the command ended.
+    pub exit: Exit,
+    /// What it printed, trimmed.
+    pub text: String,
+}
+
+impl VersionAnswer {
+    /// The most bytes that a usable answer has on each stream.
+    pub const MAX_BYTES: usize = 16 << 10;
+
+    /// Standard error counts only if standard output is empty: it often has warnings about the machine, such as its locale.
+    pub fn new(exit: Exit, stdout: &[u8], stderr: &[u8]) -> Self {
+        let stream = if stdout.trim_ascii().is_empty() {
+            stderr
+        } else {
+            stdout
+        };
+        let text = String::from_utf8_lossy(stream.trim_ascii()).into_owned();
+        Self { exit, text }
+    }
+}
+
 impl Native {
     /// Programs for this machine's platform, without further requirements.
     pub fn here() -> Self {
@@ -114,17 +171,24 @@ impl Native {
             versions: Vec::new(),
             level: 0,
             probes: Vec::new(),
+            fingerprints: Vec::new(),
             libraries: Vec::new(),
             elsewhere: Vec::new(),
         }
     }
 
+    /// Returns the commands of the probes and the fingerprints.
+    pub fn commands(&self) -> impl Iterator<Item = &Vec<String>> {
+        let fingerprints = self.fingerprints.iter().map(|one| &one.argv);
+        self.probes.iter().chain(fingerprints)
+    }
+
     /// The length of the longest list.
     fn longest(&self) -> usize {
-        let words = self.probes.iter().map(Vec::len).max().unwrap_or(0);
+        let words = self.commands().map(Vec::len).max().unwrap_or(0);
         [
             self.versions.len(),
-            self.probes.len(),
+            self.commands().count(),
             self.libraries.len(),
             self.elsewhere.len(),
             words,

@@ -109,6 +109,8 @@ pub enum StopReason {
     Infrastructure,
     /// A file of an engine has other content than when the run began.
     EngineChanged,
+    /// A peer has turned out to give wrong results, and some of them had counted. No verdict of the run can be relied on.
+    WrongResults,
     /// `--rerun-failed` has found that no test failed. That is no fault.
     NothingToRerun,
     /// The time ran out in a run that only repeats one in which every test has passed. That is no fault.
@@ -144,6 +146,7 @@ impl fmt::Display for StopReason {
                 return write!(f, "stopped after {count} failures: --max-fail");
             }
             Self::EngineChanged => "the engine has changed",
+            Self::WrongResults => "the results are not valid",
             Self::Broken => "the run was aborted",
             Self::Infrastructure => "infrastructure error",
             Self::NothingToRerun => "none failed when they last ran",
@@ -340,6 +343,11 @@ impl RunEnd {
     /// Returns what the run amounts to.
     pub fn conclusion(&self) -> Conclusion {
         Conclusion::new(&self.summary, self.cause.as_deref(), &self.omissions)
+    }
+
+    /// Whether some verdicts of the run are wrong, so that none may be kept.
+    pub fn is_invalid(&self) -> bool {
+        self.summary.stopped == Some(StopReason::WrongResults)
     }
 
     /// Returns why no executor could finish this test, if that is so.
@@ -649,9 +657,12 @@ fn exit_code(summary: &Summary, has_failures: bool) -> ExitCode {
         Some(StopReason::CouldNotStart { exit_code }) => exit_code,
         Some(StopReason::Interrupted) => ExitCode::Interrupted,
         Some(StopReason::Terminated) => ExitCode::Terminated,
-        Some(StopReason::Broken | StopReason::Infrastructure | StopReason::EngineChanged) => {
-            ExitCode::Broken
-        }
+        Some(
+            StopReason::Broken
+            | StopReason::Infrastructure
+            | StopReason::EngineChanged
+            | StopReason::WrongResults,
+        ) => ExitCode::Broken,
         _ if summary.counts.infra_errors > 0 => ExitCode::Broken,
         _ if has_failures => ExitCode::Failed,
         Some(StopReason::TotalTimeout) if summary.timeout_fails && summary.is_partial() => {
@@ -764,6 +775,7 @@ mod tests {
             StopReason::Broken,
             StopReason::Infrastructure,
             StopReason::EngineChanged,
+            StopReason::WrongResults,
             StopReason::CouldNotStart {
                 exit_code: ExitCode::Usage,
             },

@@ -9,9 +9,9 @@ use flotilla_messages::packet::WorkPacket;
 use flotilla_messages::port::work::WorkMessage;
 use flotilla_messages::ticket::Ticket;
 use flotilla_store::inputs::{Packs, Tree};
+use support::client::{Client, Files, lease};
 
 use crate::harness::{Cluster, Polls};
-use support::client::{Client, Files, lease};
 
 /// The numbers of the peer that runs tests, the client, and the holder of the blob.
 const PEER: usize = 0;
@@ -331,7 +331,7 @@ async fn other_bytes_without_a_digest_are_not_taken_for_a_blob() {
         panic!("not refused")
     };
     assert!(
-        reason.contains(&format!(
+        reason.to_string().contains(&format!(
             "{}, which was not requested",
             Digest::from_content(b"other")
         )),

@@ -8,9 +8,9 @@ use flotilla_messages::inputs::{
 use flotilla_messages::packet::{Engine, Native, Version};
 use flotilla_messages::port::work::{RemoteEnding, WorkMessage};
 use flotilla_messages::{Arg, Outcome};
+use support::client::{Client, Files, lease};
 
 use crate::harness::Cluster;
-use support::client::{Client, Files, lease};
 
 /// Starts a peer that works for one other.
 async fn two() -> Cluster {
@@ -74,9 +74,9 @@ async fn answer(cluster: &Cluster, engine: Engine) -> WorkMessage {
     client.message().await
 }
 
-fn refusal(answer: &WorkMessage) -> &str {
+fn refusal(answer: &WorkMessage) -> String {
     match answer {
-        WorkMessage::Refused { reason } => reason,
+        WorkMessage::Refused { reason } => reason.to_string(),
         other => panic!("{other:?}"),
     }
 }

@@ -54,7 +54,7 @@ async fn clients_learn_their_position_and_invalid_packets_are_refused() {
     let WorkMessage::Refused { reason } = first.message().await else {
         panic!("no refusal")
     };
-    assert!(reason.contains("a work packet of"), "{reason}");
+    assert!(reason.to_string().contains("a work packet of"), "{reason}");
     first.end().await;
     assert_eq!(place(&mut second).await, 0, "the next one moves up");
     second.say(WorkMessage::Queue { ahead: 0 }).await;

@@ -47,4 +47,4 @@ pub use observer::Observer;
 pub use port::Route;
 pub use settings::{Settings, UdpSettings};
 pub use start::{Addresses, Daemon, StartError};
-pub use worker::{Joining, RunnerAt, WorkerError, serve_runner};
+pub use worker::{Joining, RunnerAt, StoreAt, WorkerError, serve_runner};

@@ -1,6 +1,7 @@
 //! How a daemon ends: the events that its actors raise, and the order that stops them.
 
 use actix::Message;
+use flotilla_messages::wire::Farewell;
 use flotilla_runtime::ActorDied;
 
 /// What the program around a daemon must act on. All but [`Self::PageWanted`] end the daemon.
@@ -26,5 +27,5 @@ impl From<ActorDied> for DaemonEvent {
 #[rtype(result = "()")]
 pub struct Stop {
     /// The reason, shown to users at the other ends.
-    pub reason: String,
+    pub reason: Farewell,
 }

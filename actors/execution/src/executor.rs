@@ -125,6 +125,8 @@ pub enum ExecutorEventKind {
     Suspected,
     /// The executor is no longer silent.
     Recovered,
+    /// As `Lost`, for a peer that has left in order after its last test.
+    Drained,
     /// The executor is lost, with all leases that it has not answered. Its tests are not the cause.
     Lost {
         /// The reason, for display.

@@ -238,6 +238,22 @@ impl HistoryDb {
         })
     }
 
+    /// Deletes the results of the tests with these [keys](history_key), and records that they have yet to run.
+    pub fn forget(&mut self, keys: &[u64], now: u64) -> Result<(), DatabaseError> {
+        self.database.write(|transaction| {
+            let configuration = configuration_id(transaction, &self.configuration)?;
+            let mut delete = transaction
+                .prepare("DELETE FROM results WHERE configuration = ?1 AND test = ?2")?;
+            let mut write_unrun =
+                transaction.prepare("INSERT OR REPLACE INTO unrun VALUES (?1, ?2, ?3)")?;
+            for key in keys.iter().map(|key| key.cast_signed()) {
+                delete.execute([configuration, key])?;
+                write_unrun.execute([configuration, key, now.cast_signed()])?;
+            }
+            Ok(())
+        })
+    }
+
     /// Deletes tests that have not run on the last ninety days with runs, in all configurations; at most once a day.
     /// Returns whether it searched for them.
     pub fn prune(&mut self, now: u64) -> Result<bool, DatabaseError> {

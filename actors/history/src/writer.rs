@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use flotilla_messages::{
     Event, EventKind, Outcome, Reporter, RunEnd, RunStatus, TestContent, TestName, Warmth,
+    history_key,
 };
 use flotilla_os::{ReadRoot, unix_seconds};
 
@@ -40,6 +41,8 @@ enum WriterRequest {
     Note(Vec<Noted>),
     /// The run ended too early for these tests.
     NoteUnrun(ListUnrun),
+    /// The verdicts of the tests with these keys may be wrong.
+    Forget(Vec<u64>),
     End,
 }
 
@@ -98,6 +101,7 @@ impl HistoryWriter {
             known: self.known.clone(),
             any: Arc::clone(&self.noted),
             noted: Vec::new(),
+            from_peers: Vec::new(),
             unrun: Box::new(|_| None),
             since: None,
             all: 0,
@@ -139,6 +143,8 @@ pub struct Recorder {
     known: KnownResults,
     any: Arc<AtomicBool>,
     noted: Vec<Noted>,
+    /// The keys of the tests whose verdicts came from other machines.
+    from_peers: Vec<u64>,
     unrun: Box<FindUnrun>,
     /// When the first verdict of the batch was recorded, since the run's start.
     since: Option<Duration>,
@@ -188,6 +194,9 @@ impl Reporter for Recorder {
                 self.any.store(true, Ordering::Relaxed);
                 let verdict =
                     NewVerdict::from_report(report, (self.shared_name)(&report.name).variation());
+                if report.place.peer().is_some() {
+                    self.from_peers.push(history_key(&verdict.id));
+                }
                 let case = report
                     .case
                     .as_ref()
@@ -203,6 +212,10 @@ impl Reporter for Recorder {
             EventKind::RunFinished(end) => {
                 self.known.stop_reading();
                 self.flush();
+                if end.is_invalid() {
+                    let keys = std::mem::take(&mut self.from_peers);
+                    let _ = self.requests.send(WriterRequest::Forget(keys));
+                }
                 if let Some(list) = (self.unrun)(end) {
                     self.any.store(true, Ordering::Relaxed);
                     let _ = self.requests.send(WriterRequest::NoteUnrun(list));
@@ -238,6 +251,8 @@ struct HistoryThread {
     waiting: Vec<NewVerdict>,
     /// The tests that the run ended too early for.
     unrun: Vec<UnrunTest>,
+    /// The keys of the tests whose verdicts may be wrong.
+    invalid: Vec<u64>,
     /// Number of verdicts that did not fit in `waiting`.
     lost: u64,
     /// When the file was last found locked.
@@ -258,6 +273,7 @@ impl HistoryThread {
             db: None,
             waiting: Vec::new(),
             unrun: Vec::new(),
+            invalid: Vec::new(),
             lost: 0,
             locked: None,
             given_up: false,
@@ -276,6 +292,7 @@ impl HistoryThread {
             match requests.recv() {
                 Ok(WriterRequest::Note(noted)) => self.note(noted),
                 Ok(WriterRequest::NoteUnrun(list)) => self.unrun.extend(list()),
+                Ok(WriterRequest::Forget(keys)) => self.invalid = keys,
                 Ok(WriterRequest::End) | Err(_) => break,
             }
         }
@@ -391,12 +408,13 @@ impl HistoryThread {
         }
     }
 
-    /// Writes which tests did not run, after all verdicts.
+    /// Writes which tests did not run, or have no valid verdict, after all verdicts.
     fn write_unrun(&mut self) -> Result<(), DatabaseError> {
-        if self.unrun.is_empty() || self.given_up {
+        if (self.unrun.is_empty() && self.invalid.is_empty()) || self.given_up {
             return Ok(());
         }
         let db = opened(&mut self.db, &self.path, &self.configuration)?;
+        db.forget(&self.invalid, unix_seconds())?;
         db.write_unrun(&self.unrun, unix_seconds())
     }
 

@@ -5,6 +5,7 @@ use std::path::Path;
 use flotilla_execution::executor::LeaseResult;
 use flotilla_execution::pool::{RunEvidence, SetupError, expected_output, trial_failure};
 use flotilla_judge::{Judging, RegexCache};
+use flotilla_messages::packet::VersionAnswer;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding};
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::{Judgement, Outcome, Output, TestCase, Trial};
@@ -65,6 +66,15 @@ impl Attempts {
                 return Err(RemoteError::Refused(format!(
                     "the engine does not work there (remote.platform): {failure}"
                 )));
+            }
+        }
+        for fingerprint in self.planner.fingerprints() {
+            let spec = self.planner.probe(self.planner.in_tree(&fingerprint.argv));
+            let (_, output) = self.output(&spec, false, watch).await?;
+            let answer =
+                VersionAnswer::new(output.exit, &output.stdout.bytes, &output.stderr.bytes);
+            if let Some(difference) = fingerprint.difference(&answer) {
+                return Err(RemoteError::Refused(difference));
             }
         }
         Ok(())

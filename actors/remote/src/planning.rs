@@ -9,7 +9,7 @@ use std::time::Duration;
 use flotilla_execution::environment::guest_environment;
 use flotilla_execution::pool::{COMPILED_NAME, ClientPaths, read_tree_file};
 use flotilla_messages::TestCase;
-use flotilla_messages::packet::{Engine, WorkPacket};
+use flotilla_messages::packet::{Engine, EngineFingerprint, WorkPacket};
 use flotilla_messages::recipe::harness_path;
 use flotilla_os::ReadRoot;
 
@@ -82,9 +82,25 @@ impl Planner {
         native
             .probes
             .iter()
-            .filter_map(|words| words.split_first())
-            .map(|(program, args)| [&[text(self.tree.join(program))], args].concat())
+            .map(|words| self.in_tree(words))
             .collect()
+    }
+
+    /// Returns what the engines that are scripts must answer.
+    pub fn fingerprints(&self) -> &[EngineFingerprint] {
+        match &self.packet.engine {
+            Engine::Native(native) => &native.fingerprints,
+            Engine::Builtin => &[],
+        }
+    }
+
+    /// Returns a command whose first word is a path below the root, as an action has it.
+    pub fn in_tree(&self, words: &[String]) -> Vec<String> {
+        let mut argv = words.to_vec();
+        if let Some(program) = argv.first_mut() {
+            *program = text(self.tree.join(&program));
+        }
+        argv
     }
 
     /// Returns the action of one of these commands.

@@ -62,9 +62,17 @@ impl Attempt {
         self.has_outcome(Outcome::Crash) && rule != Some(CrashRule::V8)
     }
 
-    /// Returns true if the result may be due to the machine: it denied something, or lacks what the test needs.
-    pub fn may_be_due_to_machine(&self) -> bool {
-        self.denial().is_some() || self.is_skipped()
+    /// Returns true if the test did not run, because a cache had its result.
+    pub fn is_cached(&self) -> bool {
+        matches!(&self.ending, LeaseResult::Judged(judged) if judged.run.output.cached)
+    }
+
+    /// Returns the run time of the process; zero if none was started.
+    pub fn duration(&self) -> Duration {
+        match &self.ending {
+            LeaseResult::Judged(judged) => judged.run.output.duration,
+            _ => Duration::ZERO,
+        }
     }
 
     /// Returns true if the test fails in the same way on the baseline, and is not excused yet.
@@ -114,7 +122,7 @@ pub enum AggregatorMsg {
         attempt: Attempt,
         /// The unexpected attempts before it, if the test ran again.
         earlier: Vec<Attempt>,
-        /// A peer's attempt that failed or was skipped, if the test did neither here.
+        /// A peer's attempt that was unexpected or skipped, and that other machines have overruled.
         refuted: Option<Box<Attempt>>,
     },
     /// The run breaks off, for this reason.

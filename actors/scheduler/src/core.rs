@@ -2,9 +2,9 @@
 //!
 //! There is no clock: each input comes with the time. Equal inputs at equal times give equal effects.
 //!
-//! A test that was found is in exactly one of these states: it waits; it is leased, perhaps to several executors; an
-//! unexpected result from a peer is held until this machine confirms it; it was unexpected and runs again; it has its
-//! verdict; it was given up as an infrastructure error.
+//! A test that was found is in exactly one of these states: it waits; it is leased, perhaps to several executors; a
+//! result from a peer is held until another machine confirms it; it was unexpected and runs again; it has its verdict,
+//! which may be audited; it was given up as an infrastructure error.
 //!
 //! Only a *live* lease counts. A withdrawn lease only takes up its executor's credit until it is answered.
 //!
@@ -12,6 +12,8 @@
 //! holds one kind of decision, as methods of [`SchedulerCore`], together with the state that only this kind needs.
 
 mod assign;
+mod audit;
+mod ballot;
 mod confirm;
 mod demand;
 mod effect;
@@ -25,6 +27,7 @@ mod rerun;
 mod table;
 #[cfg(test)]
 mod tests;
+mod trust;
 mod unable;
 
 use std::collections::BTreeMap;
@@ -43,9 +46,10 @@ use self::ending::{Ending, Failures};
 use self::excuses::{Excuses, PendingVerdict};
 use self::executors::{Answered, Executor, Executors};
 use self::leases::{Leased, Leases};
-use self::lost::Strikes;
+use self::lost::{Loss, Strikes};
 use self::rerun::RerunQueue;
 use self::table::{Index, Table, TypicalLength};
+use self::trust::Trust;
 pub use self::unable::Candidates;
 use self::unable::{Absences, Refusals};
 use crate::aggregator::{AggregatorMsg, Attempt};
@@ -60,6 +64,7 @@ pub struct SchedulerCore {
     sweeps: Sweeps,
     leases: Leases,
     confirmations: Confirmations,
+    trust: Trust,
     reruns: RerunQueue,
     excuses: Excuses,
     refusals: Refusals,
@@ -98,7 +103,8 @@ impl SchedulerCore {
             executors: Executors::default(),
             sweeps: Sweeps::default(),
             leases: Leases::default(),
-            confirmations: Confirmations::new(options.confirm_failures),
+            confirmations: Confirmations::default(),
+            trust: Trust::new(options.confirm_failures),
             reruns: RerunQueue::new(options.reruns),
             excuses: Excuses::new(options.baseline_excuses),
             refusals: Refusals::default(),
@@ -140,6 +146,7 @@ impl SchedulerCore {
             Input::Rated { .. } | Input::Candidates(_) | Input::Stop { .. } => (None, 1),
         };
         self.apply(now, input, effects);
+        self.settle_confirmations(now, effects);
         // The limit is checked before anything is leased, so that no test starts after the last failure.
         self.stop_at_limit(now, effects);
         if !self.ending.has_begun() {
@@ -246,6 +253,7 @@ impl SchedulerCore {
                     let mut joined = Executor::new(place, credit, slots, max_heavy);
                     joined.lacks = lacks;
                     self.executors.join(executor, joined);
+                    self.confirmations.executors_changed();
                 }
             }
             Input::Rated { executor, permille } => {
@@ -276,10 +284,12 @@ impl SchedulerCore {
         };
         match event {
             ExecutorEventKind::Ready { credit } => {
+                if (executor.credit == 0) != (credit == 0) {
+                    self.confirmations.executors_changed();
+                }
                 executor.credit = credit;
                 let excess = executor.live().saturating_sub(credit);
                 self.take_back(id, excess, "it accepts fewer tests than before");
-                self.release_unconfirmable(effects);
             }
             ExecutorEventKind::IsolatesSerial => executor.isolates_serial = true,
             ExecutorEventKind::Started {
@@ -303,9 +313,12 @@ impl SchedulerCore {
                 self.take_back(id, usize::MAX, "it is not responding");
             }
             ExecutorEventKind::Recovered => executor.suspected = false,
-            ExecutorEventKind::Lost { reason } => self.lost(now, id, None, &reason, effects),
+            ExecutorEventKind::Drained => self.lost(now, id, Loss::Drained, effects),
+            ExecutorEventKind::Lost { reason } => {
+                self.lost(now, id, Loss::Other(&reason), effects);
+            }
             ExecutorEventKind::Died { death, reason } => {
-                self.lost(now, id, Some(death), &reason, effects);
+                self.lost(now, id, Loss::Death(death, &reason), effects);
             }
         }
     }
@@ -366,9 +379,9 @@ impl SchedulerCore {
                 self.note_company(&leased);
                 self.handle_result(&leased, ending, times, effects);
             }
-            // From here on, the test has not run. If it was to check an earlier result, that result now counts, unless
-            // the executor has merely returned a rerun.
-            _ if self.confirmations.has(index) => self.release(index, effects),
+            // From here on, the test has not run. If it was a rerun, the attempt before it now counts, unless the executor
+            // has merely returned it.
+            _ if self.confirmations.has(index) => self.confirm_elsewhere(index, executor),
             LeaseResult::Withdrawn if self.reruns.has(index) => self.reruns.put_back(index),
             _ if self.reruns.has(index) => self.end_reruns_of(index, effects),
             _ if self.ending.has_begun() => {}
@@ -447,6 +460,7 @@ impl SchedulerCore {
         effects: &mut Vec<Effect>,
     ) {
         if self.take_verdict(index) {
+            self.note_verdict(index, &attempt);
             let verdict = PendingVerdict {
                 test: self.table.id(index),
                 attempt,

@@ -6,7 +6,7 @@ use std::time::Duration;
 /// How a run schedules its tests. By default, nothing runs again, no number of failures ends the run, and no durations are
 /// known.
 pub struct SchedulerOptions {
-    /// Which unexpected results of peers are confirmed.
+    /// Which results of peers are confirmed.
     pub confirm_failures: ConfirmFailures,
     /// Which tests run again.
     pub reruns: Reruns,
@@ -40,33 +40,21 @@ impl Default for SchedulerOptions {
     }
 }
 
-/// Which unexpected results of peers are confirmed on this machine before they count (`--confirm-failures`).
+/// Which results of peers are confirmed on another machine before they count (`--confirm-failures`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ConfirmFailures {
-    /// All unexpected results until twenty are confirmed; from then on, only those of peers that were found to differ,
-    /// and those that confinement may have caused.
+    /// The first results of each peer, and a sample of the others.
     #[default]
     Auto,
-    /// Every unexpected result of a peer.
+    /// As `Auto`, and every unexpected result.
     All,
     /// None: every result of a peer counts as it is.
     Off,
 }
 
-/// The number of failures to confirm with [`ConfirmFailures::Auto`]: enough to notice a peer that differs, and few
-/// enough that a broken engine does not fail every test here once more.
+/// With [`ConfirmFailures::Auto`], all unexpected results are confirmed until this many were right. Most runs have fewer, and
+/// a broken engine should not fail every test twice.
 pub(crate) const AUTO_CONFIRMED: u32 = 20;
-
-impl ConfirmFailures {
-    /// Whether another failure should be confirmed after this many.
-    pub(super) fn one_more(self, confirmed: u32) -> bool {
-        match self {
-            Self::Auto => confirmed < AUTO_CONFIRMED,
-            Self::All => true,
-            Self::Off => false,
-        }
-    }
-}
 
 /// The default number of attempts on its own for a test that is suspected of killing executors (`infra-retries`).
 pub const INFRA_RETRIES: u32 = 3;

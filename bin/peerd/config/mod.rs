@@ -20,7 +20,7 @@ use toml::Table;
 
 use crate::options::{ConfigError, SettingError, SettingKey, environment, lay, read};
 
-pub use settings::{Log, Settings, Web, Work};
+pub use settings::{Log, Settings, Web};
 
 /// The file's name, in the home directory.
 pub const NAME: &str = "peerd.toml";

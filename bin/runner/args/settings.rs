@@ -119,8 +119,8 @@ options! {
         #[arg(long, help_heading = heading::EXECUTION)]
         pub sandbox: bool [user_only],
 
-        /// Which tests to run again on this machine if they have an unexpected outcome on a peer. The outcome here then
-        /// counts [default: auto].
+        /// Which results of other machines are confirmed by running the test again: here, or else on a second machine
+        /// [default: auto].
         #[arg(long, value_name = "auto|all|off", help_heading = heading::OTHER_MACHINES)]
         pub confirm_failures: Option<Confirm>,
 
@@ -209,14 +209,14 @@ pub enum ChangingInputs {
     Allow,
 }
 
-/// Which unexpected results of peers are confirmed.
+/// Which results of peers are confirmed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum Confirm {
-    /// The first 20, and all that a peer's confinement may have caused.
+    /// The first results of each machine, and a sample of the others.
     Auto,
-    /// All.
+    /// Those, and every unexpected result.
     All,
     /// None.
     Off,

@@ -12,9 +12,8 @@
 //! are a tenth of a pack of tests.
 
 use std::collections::BTreeSet;
-use std::fmt;
-use std::io;
 use std::ops::Range;
+use std::{fmt, io};
 
 use serde::{Deserialize, Serialize};
 
@@ -29,7 +28,7 @@ pub const PART_HEADER_SIZE: usize = Digest::SIZE + 8 + 8 + 4;
 const OMITTED: Digest = Digest([0; Digest::SIZE]);
 
 /// How hard a pack is compressed. The value is the level of zstd; the figures are those of V8's tests.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Effort {
     /// For a network that is quicker than compression: a third larger than `Low`, and a quarter quicker at both ends.
     Least = -3,

@@ -56,12 +56,6 @@ pub const MAX_WANTED: usize = 4096;
 pub const LARGE_BLOB: u64 = 1 << 20;
 /// The maximum number of leases in one [`Assign`](WorkMessage::Assign) or [`Withdraw`](WorkMessage::Withdraw).
 pub const MAX_LEASES: usize = 256;
-/// The reason in Bye if a peer that drains has sent its last result.
-pub const DRAINED: &str = "it has drained";
-/// The reason in Bye if a client has no more use for a peer.
-pub const RUN_IS_OVER: &str = "the run is over";
-/// What the user is told after the name of a peer that drains.
-pub const IS_DRAINING: &str = "is draining: it starts no more tests for now";
 /// The maximum number of entries in one [`News`](WorkMessage::News); it is sent earlier after [`NEWS_WAIT`] or
 /// [`NEWS_BYTES`].
 pub const MAX_NEWS: usize = 64;
@@ -133,8 +127,8 @@ pub enum WorkMessage {
     },
     /// Peer to client: the request is rejected, or can no longer be served. Only Bye follows.
     Refused {
-        /// The reason, as text for users.
-        reason: String,
+        /// Why the peer refuses.
+        reason: crate::wire::Farewell,
     },
     /// Peer to client: the peer starts no more tests for now. Those that run will end as usual.
     Draining,

@@ -145,8 +145,8 @@ pub enum Packet<M> {
     Heartbeat,
     /// Ends the link properly. A link that ends without it was lost.
     Bye {
-        /// The reason, as text for users.
-        reason: String,
+        /// Why the sender ends the link.
+        reason: super::Farewell,
     },
 }
 

@@ -2,6 +2,7 @@
 //! links.
 
 mod codec;
+mod farewell;
 mod hello;
 
 use serde::Serialize;
@@ -11,6 +12,7 @@ use serde_cbor::de::SliceRead;
 use crate::untrusted::{SHORT, untrusted_text};
 
 pub use codec::{Codec, DecodeError, EncodeError, Limits};
+pub use farewell::Farewell;
 pub use hello::{Greeting, Hello, Magic, Packet, Refused, SUPPORTED_VERSIONS, Versions};
 
 /// A message has no CBOR form, or bytes are not that of a message.

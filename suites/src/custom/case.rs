@@ -339,10 +339,10 @@ impl PreparedTest for CustomPrepared {
                 .push(self.checks(test, other, &expectation)?);
         }
         if judge.is_tap {
-            checks.tap = Some(Tap {
+            checks.tap = Some(Box::new(Tap {
                 expected: context.expect_subtests(&mut expectation),
                 root: root.join("").display().to_string(),
-            });
+            }));
         }
         if matches!(config.kind, CustomKind::GoogleTest { .. }) {
             checks = flotilla_judge::with_google_test(checks, &test.name);

@@ -6,15 +6,16 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 
-use super::{ALL_PASSED, Running, command, is_as_here, sleepers};
 use support::{Fixture, Ran, runner_path, says};
+
+use super::{ALL_PASSED, Running, command, is_as_here, sleepers};
 
 const VARIABLE: &str = "FLOTILLA_JOIN_SECRET";
 const SECRET: &str = "a secret of more than thirty-two characters";
-const LISTEN: &str = "--listen=127.0.0.1:0";
+pub(super) const LISTEN: &str = "--listen=127.0.0.1:0";
 
 /// Starts a run that listens, and returns it with its address.
-fn listening(root: &Path, home: &Fixture, args: &[&str]) -> (Running, String) {
+pub(super) fn listening(root: &Path, home: &Fixture, args: &[&str]) -> (Running, String) {
     let mut runner = command(root, &home.root(), args);
     runner.env(VARIABLE, SECRET);
     let run = Running::until(runner, "listening for workers at ");
@@ -22,7 +23,7 @@ fn listening(root: &Path, home: &Fixture, args: &[&str]) -> (Running, String) {
     (run, address)
 }
 
-fn worker(home: &Fixture, address: &str, args: &[&str]) -> Command {
+pub(super) fn worker(home: &Fixture, address: &str, args: &[&str]) -> Command {
     let mut worker = Command::new(runner_path());
     worker
         .args(["worker", "-j2", "--join", address])
@@ -35,7 +36,7 @@ fn worker(home: &Fixture, address: &str, args: &[&str]) -> Command {
     worker
 }
 
-fn ended(child: Child) -> Ran {
+pub(super) fn ended(child: Child) -> Ran {
     Ran(child.wait_with_output().unwrap())
 }
 

@@ -4,6 +4,7 @@
 
 #[cfg(feature = "remote")]
 mod buildbox;
+mod fleet;
 mod inputs;
 mod join;
 mod launch;
@@ -208,7 +209,12 @@ impl Running {
 
     /// Reads on until the output has `text`.
     pub fn wait_for(&mut self, text: &str) {
-        while !self.seen.contains(text) {
+        self.wait_for_count(text, 1);
+    }
+
+    /// Reads on until the output has `text` this many times.
+    pub fn wait_for_count(&mut self, text: &str, count: usize) {
+        while self.seen.matches(text).count() < count {
             assert_ne!(
                 self.output.read_line(&mut self.seen).unwrap(),
                 0,

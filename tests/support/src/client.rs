@@ -291,7 +291,7 @@ impl Client {
             }
         };
         match self.end().await {
-            End::ByeByPeer(_) => reason,
+            End::ByeByPeer(_) => reason.to_string(),
             other => panic!("{other}"),
         }
     }

@@ -251,7 +251,7 @@ impl Client {
 impl Drop for Client {
     fn drop(&mut self) {
         self.link.do_send(Close {
-            reason: "done".to_owned(),
+            reason: "done".into(),
         });
     }
 }
@@ -259,6 +259,10 @@ impl Drop for Client {
 fn failed(address: Endpoint, end: End) -> ConnectError {
     match end {
         End::Unreachable(reason) => ConnectError::Nobody { address, reason },
+        End::PortClosed => ConnectError::Nobody {
+            address,
+            reason: "nothing listens there".into(),
+        },
         End::OtherKey { .. } => ConnectError::OtherIdentity {
             address,
             reason: end.to_string(),

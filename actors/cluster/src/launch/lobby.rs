@@ -10,8 +10,8 @@ use std::rc::Rc;
 use std::time::Duration;
 use std::{fmt, io};
 
-use flotilla_messages::port::work::RUN_IS_OVER;
 use flotilla_messages::untrusted::{NAME, untrusted_text};
+use flotilla_messages::wire::Farewell;
 use flotilla_net::Endpoint;
 use flotilla_net::join::{CONNECT_TIMEOUT, JoinKeys};
 use flotilla_net::link::{ByteStream, SecureListener, Securing, WORKER, find_line, send_away};
@@ -134,7 +134,7 @@ impl Lobby {
 
     fn reason_to_leave(&self, id: &str) -> Option<String> {
         if *self.closed.borrow() {
-            return Some(RUN_IS_OVER.into());
+            return Some(Farewell::RunOver.to_string());
         }
         self.released.borrow().get(id).cloned()
     }
@@ -165,7 +165,10 @@ impl Lobby {
         self.listener.take();
         let mut farewells = Vec::new();
         for stream in self.waiting.take().into_values() {
-            farewells.push(actix_rt::spawn(farewell(stream, RUN_IS_OVER.into())));
+            farewells.push(actix_rt::spawn(farewell(
+                stream,
+                Farewell::RunOver.to_string(),
+            )));
         }
         for farewell in farewells {
             // A worker that hears nothing leaves when its time is up.

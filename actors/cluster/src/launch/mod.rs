@@ -35,14 +35,6 @@ use self::ssh::SshSession;
 
 /// After this time the user is told what a command has said so far.
 const SILENT: Duration = Duration::from_secs(3);
-/// Parts of the messages with which a worker, or the script that starts it, complains about its directory.
-const STORE_COMPLAINTS: [&str; 5] = [
-    "cannot keep runner in",
-    "cannot use the store",
-    "work.min-free-disk",
-    "No space left",
-    "quota exceeded",
-];
 
 /// A machine has this architecture, for which the run has no build.
 #[derive(Debug, thiserror::Error)]
@@ -224,11 +216,7 @@ impl Launchers {
         match (start, &self.options.slurm) {
             (WorkerStart::Ssh(host), _) => {
                 let session =
-                    SshSession::open(host, &self.options, &self.binaries, self.limit).await;
-                let session = session.map_err(|error| {
-                    let advice = start.way_out(&error.to_string());
-                    error.with_advice(advice)
-                })?;
+                    SshSession::open(host, &self.options, &self.binaries, self.limit).await?;
                 let arch = binaries::arch(&session.platform);
                 if !fits(arch) {
                     return Err(UnfitError(arch.to_owned()).into());
@@ -351,19 +339,14 @@ impl WorkerStart {
         matches!(self, Self::Pilot(_) | Self::Joins(_))
     }
 
-    /// Returns the setting that helps if the worker's directory is the reason why it is not used.
-    pub fn way_out(&self, reason: &str) -> Option<String> {
-        if !STORE_COMPLAINTS.iter().any(|words| reason.contains(words)) {
-            return None;
-        }
+    /// Returns the advice for a worker that cannot keep the inputs.
+    pub fn store_advice(&self) -> String {
         let key = match self {
             Self::Ssh(_) => "launch.ssh.store",
             Self::Command(_) | Self::Socket(_) | Self::Joins(_) => "the worker's --store",
             Self::Pilot(_) => "launch.slurm.store",
         };
-        Some(format!(
-            "set {key} to a private directory that has room and where programs can run"
-        ))
+        format!("set {key} to a private directory that has room and where programs can run")
     }
 }
 
@@ -408,18 +391,4 @@ pub struct SlurmOptions {
     pub directory: PathBuf,
     /// The pilots' `--store`.
     pub store: Option<String>,
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_full_disk_is_told_with_the_setting_that_names_another() {
-        let told = WorkerStart::Pilot(1)
-            .way_out("Disk quota exceeded (os error 122)")
-            .unwrap();
-        assert!(told.starts_with("set launch.slurm.store to"), "{told}");
-        assert_eq!(WorkerStart::Pilot(1).way_out("its job has failed"), None);
-    }
 }

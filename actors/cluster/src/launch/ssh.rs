@@ -48,7 +48,7 @@ const SCRIPT: &str = r#"sh -c 'echo flotilla-begun >&2; echo; echo flotilla-host
  whole() { [ -O "$1" ] && [ -x "$1" ] && [ $(wc -c <"$1") -eq $size ]; };
  named() { echo "$d/$name-$({ cksum || md5sum; } <"$1" 2>/dev/null | tr -cd 0-9a-f)"; };
  run() { touch "$1" 2>/dev/null; exec "$1" --subcommand=worker --jobs=$jobs ${store:+"--store=$store"}; };
- fail() { rm -f "$new" 2>/dev/null; echo "cannot keep runner in $d$1" >&2; exit 1; };
+ fail() { rm -f "$new" 2>/dev/null; echo "cannot keep runner in $d$1; set launch.ssh.store to a private directory that has room and where programs can run" >&2; exit 1; };
  private() { set -- "$1" $(ls -ldn "$1");
   [ -O "$1" ] || [ "$4" = 0 ] || fail ": $1 belongs to another user";
   case $2 in ?????w* | ????????w*)

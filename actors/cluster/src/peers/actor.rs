@@ -1,6 +1,6 @@
 //! The actor that starts and ends the proxies of peers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ use crate::daemon_client::PeerChange;
 use crate::launch::{Launchers, LobbyNews, WorkerStart};
 use crate::proxy::{
     CaseMaker, Distrust, JobInputs, JobTerms, PeerLimits, PeerProxy, Platform, PortDialler,
-    ProxyEvent, ProxyEventKind, Reach, Scan, StopProxy, Target,
+    ProxyEvent, ProxyEventKind, Reach, Scan, StopProxy, Target, Turns,
 };
 
 /// The most hosts of refused workers that a run names: anybody can connect.
@@ -76,6 +76,8 @@ pub struct Peers {
     early_workers: Vec<Target>,
     /// The hosts of which the user was told that a worker there had other keys.
     refused_hosts: Vec<String>,
+    /// The caveats that the user has seen.
+    caveats: BTreeSet<String>,
     over: bool,
 }
 
@@ -171,6 +173,7 @@ impl Peers {
             last_executor: 0,
             early_workers: Vec::new(),
             refused_hosts: Vec::new(),
+            caveats: BTreeSet::new(),
             over: false,
         }
     }
@@ -338,6 +341,7 @@ impl Peers {
             launchers: Rc::clone(&self.launchers),
             gateway: self.options.gateway.clone(),
             cases: maker,
+            turns: Turns::default(),
             joins: self.scheduler.clone().recipient(),
             news: self.scheduler.clone().recipient(),
             owner: context.address().recipient(),
@@ -547,7 +551,14 @@ impl Handler<ProxyEvent> for Peers {
                 let peer = name.to_owned();
                 self.report(EventKind::Sending { peer, sent, total });
             }
-            ProxyEventKind::Caveat(caveat) => self.notice(format!("{name}: {caveat}")),
+            ProxyEventKind::Caveat(caveat) => {
+                let text = format!("{name}: {caveat}");
+                // The machines of a pool are alike.
+                if self.caveats.insert(caveat) {
+                    self.notice(text);
+                }
+            }
+            ProxyEventKind::Draining => self.handle(Input::Draining(peer), context),
             ProxyEventKind::Notice(text) => self.handle(Input::Notice { peer, text }, context),
             ProxyEventKind::Connected => self.handle(Input::Connected(peer), context),
             ProxyEventKind::Worked => self.handle(Input::Worked(peer), context),

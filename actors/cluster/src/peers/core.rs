@@ -19,7 +19,6 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use flotilla_messages::amount::bytes;
-use flotilla_messages::port::work::IS_DRAINING;
 use flotilla_messages::{Fingerprint, PeerPart};
 use flotilla_scheduler::Candidates;
 
@@ -79,13 +78,15 @@ pub enum Input {
     Connected(usize),
     /// This peer has sent its first result since it joined.
     Worked(usize),
-    /// A connected peer has news of itself, such as that it drains.
+    /// A connected peer has news of itself, such as that it is shared.
     Notice {
         /// The peer's number.
         peer: usize,
         /// The news, which read well after the peer's name.
         text: String,
     },
+    /// This peer starts no more tests for now.
+    Draining(usize),
     /// The peer works for other clients first.
     Waits {
         /// The peer's number.
@@ -330,6 +331,8 @@ pub struct PeersCore {
     distrusted: BTreeSet<Fingerprint>,
     /// Why peers are not used, one reason per peer.
     reasons: Vec<String>,
+    /// The reasons of awaited workers that the user has seen.
+    shown: BTreeSet<String>,
     /// Whether the user was told that some peers are not needed.
     reserve_told: bool,
     /// As last reported by [`Effect::Candidates`].
@@ -352,6 +355,7 @@ impl PeersCore {
             answering: BTreeSet::new(),
             distrusted: BTreeSet::new(),
             reasons: Vec::new(),
+            shown: BTreeSet::new(),
             reserve_told: false,
             candidates: Candidates::default(),
             none_left: false,
@@ -411,6 +415,7 @@ impl PeersCore {
                 }
             }
             Input::Notice { peer, text } => self.notice(peer, &text, effects),
+            Input::Draining(peer) => self.draining(peer, effects),
             // Tells the user why most tests run on this machine.
             Input::Waits { peer, ahead } => {
                 self.answering.insert(peer);
@@ -432,6 +437,10 @@ impl PeersCore {
             }
             Input::Distrusted { key, reason } => self.distrusted(key, &reason, effects),
             Input::End => self.over = true,
+        }
+        // The scheduler holds results for a peer that is joining, so it must learn at once when none is.
+        if self.candidates.joining && !self.over && !self.none_left {
+            self.check_peers_remaining(effects);
         }
     }
 
@@ -646,12 +655,21 @@ impl PeersCore {
         self.answering.insert(number);
         if !peer.state.is_here() {
             effects.push(peer.idle(format!("it {text}")));
-            // The user has heard that when the peer left.
-            if peer.has_joined && text == IS_DRAINING {
-                return;
-            }
         }
         effects.push(Effect::Notice(format!("{} {text}", peer.target.name)));
+    }
+
+    fn draining(&mut self, number: usize, effects: &mut Vec<Effect>) {
+        self.notice(
+            number,
+            "is draining: it starts no more tests for now",
+            effects,
+        );
+        let has_left = |peer: &RunPeer| peer.has_joined && !peer.state.is_here();
+        if self.peers.get(number).is_some_and(has_left) {
+            // The user has heard that when the peer left.
+            effects.pop_if(|effect| matches!(effect, Effect::Notice(_)));
+        }
     }
 
     fn proxy_ended(
@@ -691,12 +709,7 @@ impl PeersCore {
             self.check_peers_remaining(effects);
             return;
         };
-        let mut reason = reason.clone();
-        if let Reach::Worker(start) = &peer.target.reach
-            && let Some(advice) = start.way_out(&reason)
-        {
-            reason = format!("{reason}; {advice}");
-        }
+        let reason = reason.clone();
         peer.state = PeerState::Pausing;
         self.redial_or_give_up(now, number, &end, key.is_some(), reason, effects);
         self.dial_reserve(0, effects);
@@ -805,8 +818,7 @@ impl PeersCore {
         };
         let line = format!("{} {used}: {reason}", peer.target.name);
         // The pilots of one job fail alike.
-        let is_told = peer.target.reach.is_awaited()
-            && self.reasons.iter().any(|told| told.ends_with(&reason));
+        let is_told = peer.target.reach.is_awaited() && !self.shown.insert(reason.clone());
         effects.push(peer.part(PeerPart::Out { reason }));
         if is_told {
             return;
@@ -842,6 +854,13 @@ impl PeersCore {
         self.check_peers_remaining(effects);
     }
 
+    /// Whether a peer that is being dialled is likely to join soon, and for the first time.
+    fn is_joining(&self, number: usize) -> bool {
+        let peer = &self.peers[number];
+        let is_delayed = peer.target.reach.is_awaited() || self.answering.contains(&number);
+        !peer.has_joined && peer.dials <= 1 && (peer.target.reach.joins() || !is_delayed)
+    }
+
     /// Returns the number of peers that run tests, or may yet.
     fn remaining(&self) -> usize {
         let is_out = |peer: &RunPeer| match peer.state {
@@ -861,6 +880,9 @@ impl PeersCore {
         let peers = self.remaining();
         let candidates = Candidates {
             peers,
+            joining: self
+                .in_state(PeerState::Dialled)
+                .any(|peer| self.is_joining(peer)),
             reserve: self.has_reserve(),
             wait: self.wait,
         };

@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use actix::{
@@ -14,10 +14,11 @@ use actix::{
 use flotilla_execution::executor::{ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, Order};
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::packet::{Engine, WorkPacket};
-use flotilla_messages::port::work::{LARGE_BLOB, MAX_FETCHED, RUN_IS_OVER, WorkMessage};
+use flotilla_messages::port::work::{LARGE_BLOB, MAX_FETCHED, WorkMessage};
 use flotilla_messages::ticket::Ticket;
 use flotilla_messages::untrusted::{NAME, untrusted_text};
-use flotilla_messages::{ChangedInputs, Fingerprint, Place};
+use flotilla_messages::wire::{Farewell, Hello};
+use flotilla_messages::{ChangedInputs, Extent, Fingerprint, Place};
 use flotilla_net::link::{
     Close, IsOverdue, Link, LinkEvent, LinkNews, SendMessage, WaitForCapacity,
 };
@@ -33,11 +34,12 @@ use super::core::{Effect, Input, PeerLimits, ProxyCore, ProxyEnd};
 use super::dial::PortDialler;
 use super::exchange::{Exchange, Grant, Grants, Holder};
 use super::gateway::{Gateway, GatewayEvent, GatewayJob};
-use super::packing::{Packing, Parcel};
+use super::packing::{KeptPacks, Packing, Parcel};
 use super::platform::Platform;
 use super::stall::TICK;
 use super::target::{Reach, Target};
 use super::transfer::{self, Transfer};
+use super::turns::{self, MAX_TURN, Turn, Turns};
 use crate::launch::{Launchers, WorkerStart};
 
 /// Time for the link to send its last messages after the proxy has ended.
@@ -65,6 +67,8 @@ pub struct JobTerms {
     pub gateway: Option<Arc<dyn Gateway>>,
     /// The actor that makes cases.
     pub cases: Addr<CaseMaker>,
+    /// The queue of workers that wait for their inputs.
+    pub turns: Turns,
     /// The recipient of the proxies' [`Join`] messages.
     pub joins: Recipient<Join>,
     /// The recipient of the proxies' executor events.
@@ -89,6 +93,8 @@ pub struct JobInputs {
     askers: RefCell<BTreeMap<ExecutorId, Recipient<Granted>>>,
     /// The bytes of packs that were handed to the links of all peers with daemons.
     packed: Cell<u64>,
+    /// The packs that were made for workers.
+    kept: Arc<Mutex<KeptPacks>>,
 }
 
 impl JobInputs {
@@ -101,6 +107,7 @@ impl JobInputs {
             exchange: RefCell::default(),
             askers: RefCell::default(),
             packed: Cell::default(),
+            kept: Arc::default(),
         }
     }
 
@@ -168,8 +175,10 @@ pub enum ProxyEventKind {
         sent: u64,
         after: Duration,
     },
-    /// The peer does not confine tests fully; the text says what that means for them.
-    Caveat(&'static str),
+    /// The peer differs from this machine in a way that may change results. The text is for display.
+    Caveat(String),
+    /// The peer starts no more tests for now.
+    Draining,
     /// The peer has refused the run with these words, or else has run a test of it.
     Service {
         key: Fingerprint,
@@ -230,6 +239,7 @@ pub struct PeerProxy {
     slots: usize,
     transfer: Transfer,
     packing: Packing,
+    turn: Turn,
     /// The changed files that the results of leases will rest on.
     changed: BTreeMap<LeaseId, ChangedInputs>,
     begun: tokio::time::Instant,
@@ -268,6 +278,7 @@ impl PeerProxy {
             slots: 0,
             transfer: Transfer::default(),
             packing: Packing::default(),
+            turn: Turn::NotTaken,
             changed: BTreeMap::new(),
             begun: tokio::time::Instant::now(),
             effects: Vec::new(),
@@ -277,7 +288,10 @@ impl PeerProxy {
     /// Lets the core count time until the proxy is over.
     fn tick_later(context: &mut Context<Self>) {
         run_later(context, TICK, |this, context| {
-            this.input(Input::Tick, context);
+            // A worker that waits for its turn is not to blame for that.
+            if !matches!(this.turn, Turn::Waiting) {
+                this.input(Input::Tick, context);
+            }
             if !this.core.is_over() {
                 Self::tick_later(context);
             }
@@ -360,12 +374,15 @@ impl PeerProxy {
         self.transfer.handle(reactor_now(), input, &mut effects);
         for effect in effects {
             match effect {
-                transfer::Effect::Send(digests) => self.send_blobs(digests, context),
+                transfer::Effect::Send(digests) => self.send_in_turn(digests, context),
                 transfer::Effect::Exchange(digests) => self.exchange_large(&digests, context),
                 transfer::Effect::Report { sent, total } => {
                     self.report(ProxyEventKind::Sending { sent, total });
                 }
             }
+        }
+        if !self.transfer.is_sending() || self.core.is_over() {
+            self.turn = Turn::NotTaken;
         }
     }
 
@@ -395,7 +412,10 @@ impl PeerProxy {
     /// Ends the link, and all that was begun for the peer.
     fn close(&mut self, end: ProxyEnd, context: &mut Context<Self>) {
         if let Some(link) = &self.link {
-            let reason = end.reason.as_deref().unwrap_or(RUN_IS_OVER).to_owned();
+            let reason = end
+                .reason
+                .clone()
+                .map_or(Farewell::RunOver, Farewell::Other);
             link.do_send(Close { reason });
         }
         self.orders = None;
@@ -485,6 +505,7 @@ impl CoreActor for PeerProxy {
                 self.report(ProxyEventKind::Worked);
             }
             Effect::Notice(text) => self.report(ProxyEventKind::Notice(text)),
+            Effect::Draining => self.report(ProxyEventKind::Draining),
             Effect::News(mut kind) => {
                 if let ExecutorEventKind::Finished { lease, ending } = &mut kind
                     && let Some(changed) = self.changed.remove(lease)
@@ -521,17 +542,21 @@ impl Handler<LinkNews<WorkMessage>> for PeerProxy {
                 }
                 self.slots = up.hello.jobs as usize;
                 self.inputs = Rc::clone(self.scan.for_arch(&up.hello.arch));
-                if let Some(caveat) = up
-                    .hello
-                    .confinement
-                    .and_then(flotilla_messages::Extent::caveat)
-                {
+                if self.peer.is_none() {
+                    self.packing.kept = Some(Arc::clone(&self.inputs.kept));
+                }
+                for caveat in caveats(&up.hello) {
                     self.report(ProxyEventKind::Caveat(caveat));
                 }
                 Input::Up
             }
-            LinkEvent::Message(WorkMessage::Refused { reason }) if !self.core.is_over() => {
-                self.report_service(Some(reason.clone()));
+            LinkEvent::Message(WorkMessage::Refused { mut reason }) if !self.core.is_over() => {
+                self.report_service(Some(reason.to_string()));
+                if let (Farewell::StoreUnusable(text), Reach::Worker(start)) =
+                    (&mut reason, &self.target.reach)
+                {
+                    *text = format!("{text}; {}", start.store_advice());
+                }
                 Input::Said(WorkMessage::Refused { reason })
             }
             LinkEvent::Message(message) => Input::Said(message),
@@ -548,6 +573,20 @@ impl Handler<LinkNews<WorkMessage>> for PeerProxy {
         };
         self.input(input, context);
     }
+}
+
+/// Returns the ways in which a peer differs that may change results.
+fn caveats(hello: &Hello) -> Vec<String> {
+    let confinement = hello.confinement.and_then(Extent::caveat);
+    let mut caveats = Vec::from_iter(confinement.map(str::to_owned));
+    let own = Hello::for_this_build(0).software;
+    if hello.software != own {
+        caveats.push(format!(
+            "it has version {} of Flotilla, and this machine has {own}: tests may be judged differently",
+            untrusted_text(&hello.software, NAME)
+        ));
+    }
+    caveats
 }
 
 impl Handler<Order> for PeerProxy {
@@ -763,6 +802,29 @@ enum TransferError {
 
 // Blobs that this machine sends.
 impl PeerProxy {
+    /// Sends the requested blobs. A worker that needs many waits for its turn first.
+    fn send_in_turn(&mut self, asked: Vec<Digest>, context: &mut Context<Self>) {
+        let is_large = self.transfer.outstanding() >= turns::MIN_BYTES;
+        if self.packing.kept.is_none() || !is_large || matches!(self.turn, Turn::Taken(_)) {
+            self.send_blobs(asked, context);
+            return;
+        }
+        self.turn = Turn::Waiting;
+        let turn = self.job.turns.clone().take().into_actor(self);
+        context.spawn(turn.map(|turn, this, context| {
+            if this.core.is_over() {
+                return;
+            }
+            this.turn = turn;
+            this.send_blobs(asked, context);
+            context.run_later(MAX_TURN, |this, _| {
+                if let Turn::Taken(permit) = &mut this.turn {
+                    *permit = None;
+                }
+            });
+        }));
+    }
+
     /// Sends the requested blobs, one pack after the other, as fast as the peer takes them.
     fn send_blobs(&self, asked: Vec<Digest>, context: &mut Context<Self>) {
         let Some(link) = self.link.clone() else {

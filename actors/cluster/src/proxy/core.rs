@@ -19,11 +19,12 @@ use flotilla_messages::inputs::Digest;
 use flotilla_messages::judge::MAX_DIFFERENCE;
 use flotilla_messages::output::MAX_LEFT_BEHIND;
 use flotilla_messages::port::work::{
-    IS_DRAINING, MAX_LEASES, RemoteEnding, RemoteLease, RemoteNews, Share, WorkMessage,
+    MAX_LEASES, RemoteEnding, RemoteLease, RemoteNews, Share, WorkMessage,
 };
 use flotilla_messages::untrusted::{LONG, NAME, untrusted_lines, untrusted_text};
+use flotilla_messages::wire::Farewell;
 use flotilla_messages::{Outcome, TestCase};
-use flotilla_net::link::{End, words_of_peer};
+use flotilla_net::link::End;
 
 use super::cases::wire_size;
 use super::stall::{Awaited, StallWatch};
@@ -129,6 +130,8 @@ pub enum Effect {
     },
     /// Tell the user this; it reads well after the peer's name.
     Notice(String),
+    /// The peer starts no more tests for now.
+    Draining,
     /// The peer has sent its first result.
     Worked,
     /// Report to the scheduler. Only after [`Effect::Join`].
@@ -193,6 +196,8 @@ pub struct ProxyCore {
     waits: bool,
     /// True once it was reported that the peer drains.
     drains: bool,
+    /// True if the peer has left in order, after its last test.
+    has_drained: bool,
     share: KnownShare,
     keep_output: bool,
     /// The number of the peer's Work port.
@@ -225,6 +230,7 @@ impl ProxyCore {
             state: ProxyState::Dialling,
             waits: false,
             drains: false,
+            has_drained: false,
             share: KnownShare::default(),
             keep_output,
             port,
@@ -250,7 +256,8 @@ impl ProxyCore {
             Input::Up => {}
             Input::Said(message) => self.on_message(message, effects),
             Input::Ended(end) => {
-                let hint = if end.is_port_closed() {
+                self.has_drained = end == End::ByeByPeer(Farewell::Drained);
+                let hint = if end == End::PortClosed {
                     format!(
                         "; is peerd running there, with Work on TCP port {}?",
                         self.port
@@ -354,7 +361,7 @@ impl ProxyCore {
             (WorkMessage::Draining, _) => {
                 if !self.drains {
                     self.drains = true;
-                    effects.push(Effect::Notice(IS_DRAINING.into()));
+                    effects.push(Effect::Draining);
                 }
             }
             (WorkMessage::WantAll, ProxyState::Preparing) if !self.has_asked => {
@@ -405,10 +412,7 @@ impl ProxyCore {
                 );
             }
             (WorkMessage::Refused { reason }, _) => {
-                self.give_up(
-                    words_of_peer("it says", &untrusted_text(reason, LONG)),
-                    effects,
-                );
+                self.give_up(reason.sanitized(LONG).about_sender("it says"), effects);
             }
             (message, state) => {
                 let what = kind(&message);
@@ -598,7 +602,9 @@ impl ProxyCore {
         let joined = self.state == ProxyState::Serving;
         self.state = ProxyState::Over;
         self.leases.clear();
-        if joined {
+        if joined && self.has_drained {
+            effects.push(Effect::News(ExecutorEventKind::Drained));
+        } else if joined {
             effects.push(Effect::News(ExecutorEventKind::end(death, reason.clone())));
         }
         effects.push(Effect::Over(ProxyEnd {
@@ -694,6 +700,7 @@ fn lease_result(
 fn may_come_back(end: &End) -> bool {
     match end {
         End::Unreachable(_)
+        | End::PortClosed
         | End::Checked
         | End::Insecure(_)
         | End::Late(_)

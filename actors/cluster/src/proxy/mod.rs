@@ -13,17 +13,11 @@
 //! answer for the tests it is given, once each, and for no others. Names, cases and expectations stay on this machine,
 //! and results for leases that the peer does not have are not counted.
 //!
-//! - An unexpected outcome is tried again on this machine before it counts (`--confirm-failures`). A peer that was
-//!   wrong three times gets no more tests. So a peer on which everything fails costs time, but no verdict.
-//! - An expected outcome is believed. A peer that answers every test with PASS is found out by the first tests that are
-//!   expected to fail, since these come out unexpected. In a run without such tests it is not found out. A test that
-//!   fails unexpectedly passes if a lying peer reports PASS.
+//! - The scheduler confirms its first results and a sample of the others on another machine (`--confirm-failures`). That
+//!   finds a broken machine, but not a liar who hides a few failures among many passes.
 //! - A peer that is silent, stalls, floods or breaks the protocol costs only time: its leases run elsewhere.
 //!
-//! Passes are not confirmed by sampling. A liar can hide a few failures among many passes: with three failures among
-//! 5000 tests, a sample of one in a hundred finds one or more of them in 3 % of all runs, for 1 % of the work. A broken
-//! machine, which is what happens in practice, does not pass everything, or is caught by the expected failures. Users
-//! who must not depend on other machines run with `--no-network`. Each report names the place where its test ran.
+//! Users who must not depend on other machines run with `--no-network`. Each report names the place where its test ran.
 //!
 //! # The parts
 //!
@@ -42,6 +36,7 @@ mod platform;
 mod stall;
 mod target;
 mod transfer;
+mod turns;
 
 pub use actor::PeerProxy;
 pub(crate) use actor::{
@@ -54,3 +49,4 @@ pub use dial::{CheckError, check_port};
 pub use gateway::{Gateway, GatewayError, GatewayEvent, GatewayJob};
 pub use platform::Platform;
 pub use target::{PeerNames, Reach, Target, shown_address, unused_name};
+pub(crate) use turns::Turns;

@@ -1,11 +1,13 @@
 //! Makes the packs for one peer, compressed as hard as its link leaves time for, and the differences.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 
 use flotilla_messages::inputs::{DifferencePiece, Digest, Effort, MAX_PACK_SIZE, Pack};
+use flotilla_messages::port::work::LARGE_BLOB;
+use flotilla_os::lock;
 use flotilla_store::inputs::{Bases, Packs, SendError, Tree};
 
 /// With this many bytes in its queue, a link is slower than compression: the kernel has as much as it takes.
@@ -23,6 +25,17 @@ const STEPS: [Effort; 16] = {
 /// The step of a new link.
 const FIRST_STEP: usize = 5;
 
+/// The most bytes of packs that a run keeps for further workers.
+const MAX_KEPT_BYTES: usize = 96 << 20;
+
+/// The packs that were made for workers, by the blobs that were requested. Workers of one pool request the same.
+#[derive(Debug, Default)]
+pub(super) struct KeptPacks {
+    packs: BTreeMap<Vec<Digest>, Arc<[Pack]>>,
+    /// The size of these packs.
+    bytes: usize,
+}
+
 /// How packs are made for one peer. Clones share their content.
 #[derive(Clone, Debug)]
 pub(super) struct Packing {
@@ -32,6 +45,8 @@ pub(super) struct Packing {
     pub(super) bases: Vec<Digest>,
     /// The blobs that were sent as differences. If the peer requests one again, it gets it whole.
     patched: Arc<Mutex<BTreeSet<Digest>>>,
+    /// The packs that it shares with others, if it is a worker.
+    pub(super) kept: Option<Arc<Mutex<KeptPacks>>>,
 }
 
 /// A message with the content of blobs.
@@ -48,6 +63,7 @@ impl Default for Packing {
             step: Arc::new(FIRST_STEP.into()),
             bases: Vec::new(),
             patched: Arc::default(),
+            kept: None,
         }
     }
 }
@@ -90,20 +106,67 @@ impl Packing {
                 _ => whole.push(blob),
             }
         }
-        let mut packs = Packs::new(tree, whole)?;
-        loop {
-            packs.set_effort(self.effort());
-            let Some(pack) = packs.next() else {
-                return Ok(());
-            };
-            if !take(Parcel::Pack(pack?)) {
-                return Ok(());
+        if self.kept.is_none() {
+            return self.pack_whole(tree, whole, &mut take).map(drop);
+        }
+        // Each large file is kept by itself, since workers differ in which of them they lack.
+        let (large, small): (Vec<_>, _) = whole
+            .into_iter()
+            .partition(|blob| tree.size(blob) >= LARGE_BLOB);
+        for blobs in std::iter::once(small).chain(large.into_iter().map(|blob| vec![blob])) {
+            if !self.pack_whole(tree, blobs, &mut take)? {
+                break;
             }
         }
+        Ok(())
+    }
+
+    /// Passes the packs of these blobs to `take`. Returns false as soon as that does.
+    fn pack_whole(
+        &self,
+        tree: &Tree,
+        blobs: Vec<Digest>,
+        take: &mut impl FnMut(Parcel) -> bool,
+    ) -> Result<bool, SendError> {
+        let kept = self.kept.as_deref();
+        if let Some(packs) = kept.and_then(|kept| lock(kept).packs.get(&blobs).cloned()) {
+            return Ok(packs.iter().all(|pack| take(Parcel::Pack(pack.clone()))));
+        }
+        let room = kept.map_or(0, |kept| MAX_KEPT_BYTES.saturating_sub(lock(kept).bytes));
+        let mut made = kept.map(|_| Vec::new());
+        let mut made_bytes = 0;
+        let mut packs = Packs::new(tree, blobs.iter().copied())?;
+        loop {
+            // A pack that is kept is sent many times, so it is worth more effort.
+            let least = if made.is_some() {
+                Effort::Medium
+            } else {
+                Effort::Least
+            };
+            packs.set_effort(self.effort().max(least));
+            let Some(pack) = packs.next().transpose()? else {
+                break;
+            };
+            made_bytes += pack.data.len();
+            made.take_if(|_| made_bytes > room);
+            if let Some(made) = &mut made {
+                made.push(pack.clone());
+            }
+            if !take(Parcel::Pack(pack)) {
+                return Ok(false);
+            }
+        }
+        if let (Some(kept), Some(made)) = (kept, made) {
+            let mut kept = lock(kept);
+            if kept.packs.insert(blobs, made.into()).is_none() {
+                kept.bytes += made_bytes;
+            }
+        }
+        Ok(true)
     }
 
     fn is_first_difference(&self, blob: Digest) -> bool {
-        let mut patched = flotilla_os::lock(&self.patched);
+        let mut patched = lock(&self.patched);
         patched.insert(blob)
     }
 }
@@ -130,8 +193,9 @@ fn pieces(
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use flotilla_store::inputs::{Selection, StatCache, scan};
+
+    use super::*;
 
     fn only_pack(packing: &Packing) -> Pack {
         let dir = tempfile::tempdir().unwrap();

@@ -80,6 +80,16 @@ impl Transfer {
         self.packed
     }
 
+    /// Returns the number of requested bytes that were not handed to the link yet.
+    pub fn outstanding(&self) -> u64 {
+        self.asked.saturating_sub(self.sent)
+    }
+
+    /// Whether a batch is being sent.
+    pub fn is_sending(&self) -> bool {
+        self.sending
+    }
+
     /// Handles one input and appends the resulting effects to `effects`.
     pub fn handle(&mut self, now: Instant, input: Input, effects: &mut Vec<Effect>) {
         match input {

@@ -16,9 +16,8 @@ use flotilla_messages::port::local::{
     Answer, LocalMessage, MAX_TEXT_LENGTH, Overview, PEERS_A_PAGE, PeerView, PortView, Question,
 };
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
-use flotilla_net::link::{
-    Close, Link, LinkEvent, LinkId, LinkNews, Listening, SHUTTING_DOWN, SendMessage,
-};
+use flotilla_messages::wire::Farewell;
+use flotilla_net::link::{Close, Link, LinkEvent, LinkId, LinkNews, Listening, SendMessage};
 use flotilla_net::trust::{Command, CommandOutcome, TrustStore};
 use flotilla_os::unix_seconds;
 use flotilla_runtime::DeathWatch;
@@ -215,7 +214,7 @@ impl LocalHandler {
                 if done {
                     Answer::Done
                 } else {
-                    refused(SHUTTING_DOWN)
+                    refused(Farewell::ShuttingDown)
                 }
             }),
             Question::DrainAndShutdown => {
@@ -376,7 +375,7 @@ fn when_answered<T: 'static>(
     Box::pin(wrap_future(async move {
         request
             .await
-            .map_or_else(|_| refused(SHUTTING_DOWN), answer)
+            .map_or_else(|_| refused(Farewell::ShuttingDown), answer)
     }))
 }
 
@@ -411,7 +410,7 @@ impl Handler<LinkNews<LocalMessage>> for LocalHandler {
             LinkEvent::Message(LocalMessage::Answer(_)) => {
                 if let Some(client) = self.links.get(&link) {
                     client.link.do_send(Close {
-                        reason: "unexpected answer".to_owned(),
+                        reason: "unexpected answer".into(),
                     });
                 }
             }

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use flotilla_messages::Fingerprint;
 use flotilla_messages::pairing::{Commitment, Nonce, PairingCode, PairingMessage};
 use flotilla_messages::port::local::{PairWith, PairedMachine, PairingEvent};
+use flotilla_messages::wire::Farewell;
 use flotilla_net::host_text;
 use flotilla_net::link::{End, LinkId};
 
@@ -24,9 +25,6 @@ pub const COMPARISON: Duration = Duration::from_secs(120);
 const EXCHANGE: Duration = Duration::from_secs(5);
 /// The longest pause between two dials.
 const MAX_PAUSE: Duration = Duration::from_millis(1500);
-
-/// The reason in Bye from a machine that is busy with another attempt. The other end compares it.
-const BUSY: &str = "another machine is being paired there";
 
 /// An input of the core.
 #[derive(Clone, Debug)]
@@ -185,14 +183,14 @@ impl PairingCore {
             address: host_text(&address),
         };
         let reason = match self.session.as_mut().filter(|session| !session.is_over) {
-            None => "`peerd pair` is not running there",
-            Some(session) if session.is_busy() => BUSY,
+            None => "`peerd pair` is not running there".into(),
+            Some(session) if session.is_busy() => Farewell::BusyPairing,
             Some(session) if fingerprint == self.own => {
                 session.report(&machine, "that is this machine");
-                "this is the same machine"
+                "this is the same machine".into()
             }
             Some(session) if !session.wants(&fingerprint, &address, dialled) => {
-                "`peerd pair` is waiting for another machine there"
+                "`peerd pair` is waiting for another machine there".into()
             }
             Some(session) => {
                 session.attempts += 1;
@@ -290,7 +288,7 @@ pub enum Effect {
         /// The link.
         link: LinkId,
         /// The reason, shown to people at the other end.
-        reason: &'static str,
+        reason: Farewell,
     },
     /// Trust this public key; answered by [`Input::Approved`].
     Approve([u8; 32]),
@@ -572,10 +570,10 @@ impl PairingSession {
         };
         match end {
             // The machine is dialled again soon.
-            End::ByeByPeer(reason) if reason == BUSY && attempt.code.is_none() => {
+            End::ByeByPeer(Farewell::BusyPairing) if attempt.code.is_none() => {
                 self.attempt = None;
             }
-            End::ByeByPeer(reason) => self.failed(reason),
+            End::ByeByPeer(reason) => self.failed(&reason.to_string()),
             end => self.failed(&end.to_string()),
         }
     }
@@ -628,7 +626,7 @@ impl PairingSession {
         }
         effects.push(Effect::Close {
             link: attempt.link,
-            reason: "cancelled there",
+            reason: "cancelled there".into(),
         });
         self.failed(reason);
     }
@@ -644,7 +642,7 @@ impl PairingSession {
         effects.push(Effect::Approve(attempt.key));
         effects.push(Effect::Close {
             link: attempt.link,
-            reason: "paired",
+            reason: "paired".into(),
         });
         if let Some(PairWith::Address(address)) = self.with {
             effects.push(Effect::Located(attempt.fingerprint, address));

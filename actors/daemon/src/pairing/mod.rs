@@ -19,9 +19,8 @@ use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::{PEERS_A_PAGE, PairWith, PairingEvent};
 use flotilla_messages::port::status::StatusMessage;
 use flotilla_messages::untrusted::{NAME, untrusted_text};
-use flotilla_net::link::{
-    AllowMessages, Close, Link, LinkEvent, LinkId, LinkNews, SHUTTING_DOWN, SendMessage,
-};
+use flotilla_messages::wire::Farewell;
+use flotilla_net::link::{AllowMessages, Close, Link, LinkEvent, LinkId, LinkNews, SendMessage};
 use flotilla_net::membership::Peer;
 use flotilla_net::trust::{Command, TrustStore};
 use flotilla_runtime::{CoreActor, DeathWatch, reactor_now};
@@ -201,9 +200,7 @@ impl CoreActor for Pairing {
             }
             Effect::Close { link, reason } => {
                 if let Some(link) = self.links.get(&link) {
-                    link.do_send(Close {
-                        reason: reason.to_owned(),
-                    });
+                    link.do_send(Close { reason });
                 }
             }
             Effect::Approve(key) => {
@@ -213,7 +210,7 @@ impl CoreActor for Pairing {
                     let refusal = match approved {
                         Ok(Ok(_)) => None,
                         Ok(Err(error)) => Some(error.to_string()),
-                        Err(_) => Some(SHUTTING_DOWN.to_owned()),
+                        Err(_) => Some(Farewell::ShuttingDown.to_string()),
                     };
                     this.input(Input::Approved { refusal }, context);
                 }));

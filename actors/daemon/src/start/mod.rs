@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 use actix::{Actor, Addr, Arbiter, AsyncContext, Context, Recipient};
 use ed25519_dalek::SigningKey;
 use flotilla_messages::hint::Hint;
+use flotilla_messages::wire::Farewell;
 use flotilla_messages::{Fingerprint, MachineName};
 use flotilla_net::Endpoint;
 use flotilla_net::discovery::{
@@ -297,9 +298,9 @@ impl Daemon {
     }
 
     /// Sends Goodbye to the network and Bye on every link, and closes the ports.
-    pub async fn stop(self, reason: &str) {
+    pub async fn stop(self, reason: impl Into<Farewell>) {
         let stop = Stop {
-            reason: reason.to_owned(),
+            reason: reason.into(),
         };
         // An actor that has already ended needs no message.
         if let Some(discovery) = self.discovery {

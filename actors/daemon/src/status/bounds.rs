@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use flotilla_messages::wire::Farewell;
 use flotilla_net::link::{End, LinkId};
 
 /// A daemon that trusts at most this many keys links to all of them.
@@ -16,12 +17,9 @@ pub const MAX_DIALLED: usize = KEPT_DIALLED + 4;
 /// The maximum number of its accepted links: twice the average, so that few have to give way.
 const MAX_ACCEPTED: usize = 2 * KEPT_DIALLED;
 
-/// The reason in Bye if a link gives way.
-pub const NO_ROOM: &str = "making room for another neighbour";
-
 /// Whether a link has ended only to give way, at either end.
 pub fn made_room(end: &End) -> bool {
-    matches!(end, End::Closed(reason) | End::ByeByPeer(reason) if reason == NO_ROOM)
+    end.farewell() == Some(&Farewell::NoRoom)
 }
 
 /// Returns the links that must give way. The `newest` stays even if its number is low, as after a slow handshake.

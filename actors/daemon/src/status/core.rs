@@ -16,12 +16,12 @@ use flotilla_messages::port::local::{LinkFailure, LinkView};
 use flotilla_messages::port::status::{
     HintMessage, Load, MAX_BYTES_TO_STRANGERS, Serial, StatusMessage, WatchMessage,
 };
-use flotilla_messages::wire::Hello;
-use flotilla_net::link::{Allowance, End, KEY_NOT_TRUSTED, LinkId};
+use flotilla_messages::wire::{Farewell, Hello};
+use flotilla_net::link::{Allowance, End, LinkId};
 use flotilla_net::trust::{TrustInput, TrustOrder};
 use serde_bytes::ByteBuf;
 
-use super::bounds::{NO_ROOM, made_room, surplus};
+use super::bounds::{made_room, surplus};
 
 /// An input of the core. Other actors send `Dial`, `Bound`, `OwnLoad`, `Tell` and `Doubt` to its handler.
 #[derive(Clone, Debug, Message)]
@@ -104,7 +104,7 @@ pub enum Effect {
         /// The link.
         link: LinkId,
         /// The reason, shown to users at the other end.
-        reason: String,
+        reason: Farewell,
     },
     /// Pass this on to the trust store. Nothing that a peer sent has been verified.
     Trust(TrustInput),
@@ -322,7 +322,10 @@ impl StatusCore {
                 self.make_room(None, effects);
             }
             Input::Tell(key, message) => self.tell(key, &StatusMessage::Hint(message), effects),
-            Input::Doubt(key) => self.close(key, "it did not respond to work", effects),
+            // A dial goes on: it may be the one that finds the peer at its new address.
+            Input::Doubt(key) => {
+                self.end_links_to(key, &"it did not respond to work".into(), effects);
+            }
         }
     }
 
@@ -588,7 +591,7 @@ impl StatusCore {
             {
                 self.send(link, StatusMessage::TrustYouNow(statement), effects);
             }
-            self.end_link(link, NO_ROOM, effects);
+            self.end_link(link, Farewell::NoRoom, effects);
         }
     }
 
@@ -705,7 +708,7 @@ impl StatusCore {
         }
 
         // The peer's Bye says whether it has withdrawn its trust.
-        let revoked = matches!(end, End::ByeByPeer(reason) if reason.starts_with(KEY_NOT_TRUSTED));
+        let revoked = matches!(end, End::ByeByPeer(Farewell::Distrusted(_)));
         let mut reason = end.to_string();
         let mut cause = if revoked {
             LinkFailure::Distrust
@@ -802,8 +805,9 @@ impl StatusCore {
                 }
             }
             TrustOrder::Close { key, reason } => {
-                let reason = format!("{KEY_NOT_TRUSTED}: {reason}");
-                self.close(key, &reason, effects);
+                let reason = Farewell::Distrusted(reason.to_string());
+                self.cancel_dial(key, &reason, effects);
+                self.end_links_to(key, &reason, effects);
             }
         }
     }
@@ -828,8 +832,7 @@ impl StatusCore {
         }));
     }
 
-    /// Closes all links to a key, and cancels its dial.
-    fn close(&mut self, key: Fingerprint, reason: &str, effects: &mut Vec<Effect>) {
+    fn cancel_dial(&mut self, key: Fingerprint, reason: &Farewell, effects: &mut Vec<Effect>) {
         if let Some(dial) = self.dials.get_mut(&key) {
             dial.rest.clear();
             if !dial.up && !dial.closed {
@@ -837,27 +840,28 @@ impl StatusCore {
                 let number = dial.number;
                 effects.push(Effect::Close {
                     link: LinkId::Dialled(number),
-                    reason: reason.to_owned(),
+                    reason: reason.clone(),
                 });
             }
         }
+    }
+
+    fn end_links_to(&mut self, key: Fingerprint, reason: &Farewell, effects: &mut Vec<Effect>) {
         let links: Vec<LinkId> = self.links_to(key).map(|(link, _)| *link).collect();
         for link in links {
-            self.end_link(link, reason, effects);
+            self.end_link(link, reason.clone(), effects);
         }
     }
 
-    fn end_link(&mut self, link: LinkId, reason: &str, effects: &mut Vec<Effect>) {
+    fn end_link(&mut self, link: LinkId, reason: impl Into<Farewell>, effects: &mut Vec<Effect>) {
+        let reason = reason.into();
         let Some(live) = self.links.get_mut(&link).filter(|live| !live.closing) else {
             return;
         };
         live.closing = true;
         let key = live.key;
         log::debug!("closing a link to {key}: {reason}");
-        effects.push(Effect::Close {
-            link,
-            reason: reason.to_owned(),
-        });
+        effects.push(Effect::Close { link, reason });
         self.report_changes(key, effects);
     }
 
@@ -897,6 +901,7 @@ fn hopeless(end: &End) -> bool {
         // The port admits any key, and peers of other versions are not dialled: a refusal means that it is busy.
         End::RefusedByPeer { .. }
         | End::Unreachable(_)
+        | End::PortClosed
         | End::Checked
         | End::Late(_)
         | End::Closed(_)

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::local::LinkView;
 use flotilla_messages::port::status::{Load, MAX_BYTES_TO_STRANGERS, StatusMessage};
-use flotilla_messages::wire::Hello;
+use flotilla_messages::wire::{Farewell, Hello};
 use flotilla_net::link::{Allowance, End, LinkId};
 use flotilla_net::trust::{DistrustReason, TrustInput, TrustOrder};
 use proptest::prelude::*;
@@ -34,8 +34,8 @@ pub(super) fn statement(size: usize) -> ByteBuf {
     ByteBuf::from(vec![0; size])
 }
 
-pub(super) fn closed(reason: &str) -> End {
-    End::Closed(reason.to_owned())
+pub(super) fn closed(reason: impl Into<Farewell>) -> End {
+    End::Closed(reason.into())
 }
 
 /// One end of a connection.
@@ -59,7 +59,7 @@ struct Side {
 #[derive(Clone, Debug)]
 enum Wire {
     Message(StatusMessage),
-    Bye(String),
+    Bye(Farewell),
 }
 
 #[derive(Debug)]
@@ -170,7 +170,7 @@ impl Network {
             }
             Effect::Close { link, reason } => {
                 assert!(self.closing[from].insert(link), "closed twice");
-                self.close(from, link, &reason);
+                self.close(from, link, reason);
             }
             Effect::Trust(TrustInput::LinkUp(key)) => {
                 let to = host(key);
@@ -248,18 +248,19 @@ impl Network {
     }
 
     /// Closes a link on behalf of its owner.
-    fn close(&mut self, host: usize, id: LinkId, reason: &str) {
+    fn close(&mut self, host: usize, id: LinkId, reason: impl Into<Farewell>) {
         let (at, near) = self.side(host, id).unwrap();
         let greeting = std::mem::take(&mut self.connections[at].greeting);
         let [near, far] = self.sides(at, near);
         if !near.open {
             return;
         }
-        end(near, closed(reason));
+        let reason = reason.into();
+        end(near, closed(reason.clone()));
         if greeting {
             end(far, End::Cut("cut".to_owned()));
         } else {
-            far.wire.push_back(Wire::Bye(reason.to_owned()));
+            far.wire.push_back(Wire::Bye(reason));
         }
     }
 
@@ -318,8 +319,7 @@ impl Network {
             Wire::Bye(reason) => end(side, End::ByeByPeer(reason)),
             Wire::Message(_) if side.allowance == Allowance::OneMessage && side.spoken => {
                 end(side, closed("one message is all"));
-                far.wire
-                    .push_back(Wire::Bye("one message is all".to_owned()));
+                far.wire.push_back(Wire::Bye("one message is all".into()));
             }
             Wire::Message(message) => {
                 side.spoken = true;
@@ -428,7 +428,7 @@ impl Network {
                         busy = true;
                     } else if silent && side.known && side.allowance == Allowance::OneMessage {
                         end(side, closed("the time is up"));
-                        far.wire.push_back(Wire::Bye("the time is up".to_owned()));
+                        far.wire.push_back(Wire::Bye("the time is up".into()));
                         busy = true;
                     }
                     self.arrive(at, near);

@@ -87,7 +87,7 @@ fn fits(native: &Native, machine: &Machine) -> Result<(), AdmissionError> {
     if let Some(lack) = machine.lacks(native) {
         return Err(AdmissionError::Lacking(lack));
     }
-    for probe in &native.probes {
+    for probe in native.commands() {
         let Some(program) = probe.first() else {
             return Err(AdmissionError::Malformed("an empty probe"));
         };

@@ -21,7 +21,7 @@ use flotilla_messages::Fingerprint;
 use flotilla_messages::inputs::{Digest, Pack};
 use flotilla_messages::port::work::{MAX_FETCHED, WorkMessage};
 use flotilla_messages::ticket::Ticket;
-use flotilla_messages::untrusted::{SHORT, untrusted_text};
+use flotilla_messages::untrusted::SHORT;
 use flotilla_net::link::{Close, Link, LinkEvent, LinkId, LinkNews, SendMessage, WaitForCapacity};
 use flotilla_runtime::rate_limit::StrangerLog;
 use tokio::time::{Instant, timeout};
@@ -247,10 +247,7 @@ impl Handler<LinkNews<WorkMessage>> for Fetcher {
             LinkEvent::Message(WorkMessage::Pack(pack)) => return self.put(pack),
             LinkEvent::Message(WorkMessage::Queue { .. } | WorkMessage::Draining) => {}
             LinkEvent::Message(WorkMessage::Refused { reason }) => {
-                self.end(
-                    &format!("it says: {}", untrusted_text(reason, SHORT)),
-                    context,
-                );
+                self.end(&format!("it says: {}", reason.sanitized(SHORT)), context);
             }
             LinkEvent::Message(_) => self.end("it violated the protocol", context),
             LinkEvent::Ended(end) => self.end(&end.to_string(), context),

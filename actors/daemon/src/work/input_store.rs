@@ -100,6 +100,21 @@ pub enum StoreError {
     Stopped,
 }
 
+impl StoreError {
+    /// Whether the store's directory is the cause, and not what the client has sent.
+    pub(super) fn is_about_disk(&self) -> bool {
+        matches!(
+            self,
+            Self::Io { .. }
+                | Self::TooLarge(_)
+                | Self::Blob(BlobError::Disk(_))
+                | Self::Workspace(
+                    WorkspaceError::Disk(_) | WorkspaceError::Blob(BlobError::Disk(_))
+                )
+        )
+    }
+}
+
 /// What a job lacks.
 #[derive(Debug)]
 pub enum Lack {

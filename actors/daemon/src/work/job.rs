@@ -25,8 +25,9 @@ use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::port::activity::{JobActivity, Subject};
 use flotilla_messages::port::work::WorkMessage;
 use flotilla_messages::untrusted::{LONG, SHORT, untrusted_text};
+use flotilla_messages::wire::Farewell;
 use flotilla_messages::{Exit, Extent, Fingerprint, Outcome, TestName};
-use flotilla_net::link::{Close, KEY_NOT_TRUSTED, LinkEvent, LinkNews, SendMessage};
+use flotilla_net::link::{Close, LinkEvent, LinkNews, SendMessage};
 use flotilla_net::trust::TrustedKeys;
 use flotilla_os::process::RunId;
 use flotilla_os::unix_seconds;
@@ -330,7 +331,8 @@ fn tell_stored(session: &Addr<WorkSession>, stored: Result<StoredPack, StoreErro
 
 fn broken(error: &StoreError) -> Input {
     match error {
-        StoreError::Crowded => Input::Stop(error.to_string()),
+        StoreError::Crowded => Input::Stop(error.to_string().into()),
+        _ if error.is_about_disk() => Input::Refuse(Farewell::StoreUnusable(error.to_string())),
         _ => Input::Broken(error.to_string()),
     }
 }
@@ -466,7 +468,7 @@ impl Handler<LinkNews<WorkMessage>> for WorkSession {
         match news.what {
             // The link checked the key when it passed the message on, but trust may have been withdrawn since.
             LinkEvent::Message(_) if !self.deps.trusted.contains(self.client.key) => {
-                self.input(Input::Refuse(KEY_NOT_TRUSTED.into()), context);
+                self.input(Input::Refuse(Farewell::Distrusted(String::new())), context);
             }
             LinkEvent::Message(message) => {
                 self.input(Input::Said(message), context);
@@ -534,6 +536,7 @@ impl Handler<ExecutorEvent> for WorkSession {
             // Only runs and their proxies emit these events.
             ExecutorEventKind::Queued { .. }
             | ExecutorEventKind::IsolatesSerial
+            | ExecutorEventKind::Drained
             | ExecutorEventKind::BaselineTried(_) => return,
             ExecutorEventKind::Finished { lease, ending }
                 if !self.deps.settings.hold_killed.is_zero() && was_killed(&ending) =>
@@ -724,6 +727,9 @@ pub fn job_setup(
         )),
         probes: native
             .map(|native| native.probes.clone())
+            .unwrap_or_default(),
+        fingerprints: native
+            .map(|native| native.fingerprints.clone())
             .unwrap_or_default(),
         ..JobSetup::bare(Confinement {
             write,

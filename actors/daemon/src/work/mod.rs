@@ -40,8 +40,9 @@ use flotilla_messages::port::activity::{JobActivity, RunProgress, TestTally};
 use flotilla_messages::port::local::{Exclusion, PortView};
 use flotilla_messages::port::work::WorkMessage;
 use flotilla_messages::ticket::Ticket;
+use flotilla_messages::wire::Farewell;
 use flotilla_net::link::{
-    ChangeOwner, Close, KEY_NOT_TRUSTED, Link, LinkEvent, LinkId, LinkNews, Listening, SendMessage,
+    ChangeOwner, Close, Link, LinkEvent, LinkId, LinkNews, Listening, SendMessage,
 };
 use flotilla_net::trust::{Decision, TrustedKeys};
 use flotilla_runtime::{CoreActor, DeathWatch, reactor_now};
@@ -491,7 +492,10 @@ impl CoreActor for WorkHandler {
             }
             Effect::Others(others) => self.tell_sessions(|| session::Input::Others(others)),
             Effect::RefuseSession(link) => {
-                self.tell_session(link, session::Input::Refuse(KEY_NOT_TRUSTED.into()));
+                self.tell_session(
+                    link,
+                    session::Input::Refuse(Farewell::Distrusted(String::new())),
+                );
             }
             Effect::StopSession(reason) => {
                 self.tell_sessions(|| session::Input::Stop(reason.clone()));

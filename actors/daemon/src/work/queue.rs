@@ -9,7 +9,8 @@ use std::num::NonZeroU16;
 
 use flotilla_messages::Fingerprint;
 use flotilla_messages::port::work::WorkMessage;
-use flotilla_net::link::{KEY_NOT_TRUSTED, LinkId, SHUTTING_DOWN};
+use flotilla_messages::wire::Farewell;
+use flotilla_net::link::LinkId;
 
 use super::ClientLoad;
 
@@ -50,7 +51,7 @@ pub enum Input {
     /// Drain for good, because the daemon is to end.
     Leave,
     /// Stop serving clients. The reason is shown to users at the other ends.
-    Stop(String),
+    Stop(Farewell),
 }
 
 /// An action for the handler.
@@ -72,8 +73,8 @@ pub enum Effect {
     Close {
         /// The client's link.
         link: LinkId,
-        /// The reason, as text for users.
-        reason: String,
+        /// The reason, shown to users at the other end.
+        reason: Farewell,
     },
     /// Report to all sessions whether other clients wait.
     Others(bool),
@@ -82,7 +83,7 @@ pub enum Effect {
     /// End this session: its client may no longer be served.
     RefuseSession(LinkId),
     /// End all sessions: this daemon ends, for this reason.
-    StopSession(String),
+    StopSession(Farewell),
     /// No session is left after [`Input::Leave`]: the daemon may end.
     Drained,
     /// The load that clients put on this machine has changed.
@@ -162,7 +163,7 @@ impl ClientQueue {
             Input::Arrived { link, .. } if self.stopped => {
                 effects.push(Effect::Close {
                     link,
-                    reason: SHUTTING_DOWN.into(),
+                    reason: Farewell::ShuttingDown,
                 });
             }
             Input::Arrived { link, key } => {
@@ -273,7 +274,7 @@ impl ClientQueue {
             self.leave(link, effects);
             effects.push(Effect::Close {
                 link,
-                reason: KEY_NOT_TRUSTED.to_owned(),
+                reason: Farewell::Distrusted(String::new()),
             });
         }
         let served = self.serving.iter().filter(|serving| serving.key == key);

@@ -20,10 +20,11 @@ use flotilla_messages::packet::WorkPacket;
 use flotilla_messages::port::activity::{JobStage, TestTally};
 use flotilla_messages::port::local::Exclusion;
 use flotilla_messages::port::work::{
-    DRAINED, JudgedRun, MAX_NEWS, MAX_WANTED, NEWS_BYTES, NEWS_WAIT, RUN_IS_OVER, RemoteEnding,
-    RemoteLease, RemoteNews, Share, WorkMessage,
+    JudgedRun, MAX_NEWS, MAX_WANTED, NEWS_BYTES, NEWS_WAIT, RemoteEnding, RemoteLease, RemoteNews,
+    Share, WorkMessage,
 };
 use flotilla_messages::ticket::Ticket;
+use flotilla_messages::wire::Farewell;
 use flotilla_messages::{Fingerprint, Outcome, TestCase, TestName};
 
 use super::NO_TICKET;
@@ -99,9 +100,9 @@ pub enum Input {
     /// Time has passed, see [`Session::deadline`].
     Time,
     /// The client may no longer be served, for this reason.
-    Refuse(String),
+    Refuse(Farewell),
     /// This daemon ends, or has no room at present, for this reason. The client may come back.
-    Stop(String),
+    Stop(Farewell),
     /// The link has ended, for this reason.
     LinkEnded(String),
 }
@@ -139,7 +140,7 @@ pub enum Effect {
     /// Take back from the pool the leases that it has not begun.
     Recall,
     /// Close the link in order.
-    Close(String),
+    Close(Farewell),
     /// The session has ended. The reason reads well after "ended: ". Nothing follows.
     Over(String),
 }
@@ -330,14 +331,15 @@ impl Session {
             }
             (Input::Lacking, SessionState::Preparing) => self.survey(effects),
             (Input::Broken(reason), _) => {
-                self.refuse(format!("cannot run your tests: {reason}"), effects);
+                let reason = format!("cannot run your tests: {reason}");
+                self.refuse(Farewell::Unfit(reason), effects);
             }
             (Input::JobDied(reason), _) => {
                 self.flush(effects);
                 effects.push(Effect::Send(WorkMessage::JobDied {
                     reason: reason.clone(),
                 }));
-                self.close(reason, effects);
+                self.close(reason.into(), effects);
             }
             (Input::Refuse(reason), _) => self.refuse(reason, effects),
             (Input::Stop(reason), _) => {
@@ -379,7 +381,7 @@ impl Session {
                         effects.push(Effect::Admitted(Box::new(packet)));
                         self.survey(effects);
                     }
-                    Err(error) => self.refuse(error.to_string(), effects),
+                    Err(error) => self.refuse(Farewell::Unfit(error.to_string()), effects),
                 }
             }
             (WorkMessage::Packet(_), _) => self.refuse("a second work packet".into(), effects),
@@ -433,7 +435,7 @@ impl Session {
             (WorkMessage::Assign(_) | WorkMessage::Withdraw(_), _) => {
                 self.refuse("leases before this machine was ready".into(), effects);
             }
-            (WorkMessage::Done, _) => self.close(RUN_IS_OVER.into(), effects),
+            (WorkMessage::Done, _) => self.close(Farewell::RunOver, effects),
             (
                 WorkMessage::Queue { .. }
                 | WorkMessage::Want(_)
@@ -513,7 +515,7 @@ impl Session {
         // The client may have assigned leases before it received a lower credit.
         if self.out.len() + leases.len() > self.max_credit as usize {
             self.refuse(
-                format!("more than {} leases at a time", self.max_credit),
+                format!("more than {} leases at a time", self.max_credit).into(),
                 effects,
             );
             return;
@@ -528,7 +530,7 @@ impl Session {
         for mut lease in leases {
             let number = lease.lease;
             if self.out.contains_key(&number) {
-                self.refuse(format!("lease {number} twice"), effects);
+                self.refuse(format!("lease {number} twice").into(), effects);
                 return;
             }
             let is_cut = self.patience.cut(&mut lease.case);
@@ -745,7 +747,7 @@ impl Session {
                     return;
                 }
             };
-            self.refuse(format!("{what} in time"), effects);
+            self.refuse(format!("{what} in time").into(), effects);
         }
     }
 
@@ -761,7 +763,7 @@ impl Session {
         }
     }
 
-    fn refuse(&mut self, reason: String, effects: &mut Vec<Effect>) {
+    fn refuse(&mut self, reason: Farewell, effects: &mut Vec<Effect>) {
         self.flush(effects);
         effects.push(Effect::Send(WorkMessage::Refused {
             reason: reason.clone(),
@@ -770,9 +772,10 @@ impl Session {
     }
 
     /// Ends the session from this side.
-    fn close(&mut self, reason: String, effects: &mut Vec<Effect>) {
-        effects.push(Effect::Close(reason.clone()));
-        self.over(reason, effects);
+    fn close(&mut self, reason: Farewell, effects: &mut Vec<Effect>) {
+        let text = reason.to_string();
+        effects.push(Effect::Close(reason));
+        self.over(text, effects);
     }
 
     fn over(&mut self, reason: String, effects: &mut Vec<Effect>) {
@@ -827,7 +830,7 @@ impl Session {
         // A client accepts returned leases only while its credit is 0.
         self.flush(effects);
         if self.out.is_empty() {
-            self.close(DRAINED.into(), effects);
+            self.close(Farewell::Drained, effects);
         }
     }
 }

@@ -1,10 +1,11 @@
 //! A worker that connects to its runner, and does so again for as long as the run may need it.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
-use flotilla_messages::port::work::RUN_IS_OVER;
+use flotilla_messages::wire::Farewell;
 use flotilla_net::join::{JoinError, JoinKeys};
-use flotilla_net::link::{End, Reception, greet};
+use flotilla_net::link::{Reception, greet};
 use flotilla_os::host_name;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -24,8 +25,11 @@ pub struct Joining {
     pub keys: JoinKeys,
     /// Whether another run may hold the runner's port for a while: the keys are made with the id of a run.
     pub outwaits_other_runs: bool,
-    /// A word that no other worker of the run has. By it the runner knows a worker that comes back.
-    pub id: String,
+    /// A word that no other worker of the run has. By it the runner knows a worker that comes back. `None`: the one that
+    /// the store has.
+    pub id: Option<String>,
+    /// The file that the keys were made from, if any.
+    pub secret_file: Option<PathBuf>,
     /// How long the worker looks for the runner: at first, and after each lost connection.
     pub wait: Duration,
     /// Shows a line to the user.
@@ -34,8 +38,8 @@ pub struct Joining {
 
 impl Joining {
     /// Works for the runner until it has no more use for this worker, or cannot be found.
-    pub(super) async fn serve(self, port: &mut WorkPort) -> Result<(), WorkerError> {
-        let greeting = format!("{} {}", self.id, host_name());
+    pub(super) async fn serve(self, id: &str, port: &mut WorkPort) -> Result<(), WorkerError> {
+        let greeting = format!("{id} {}", host_name());
         let mut has_met = false;
         let mut is_told = false;
         let mut was_refused = false;
@@ -44,7 +48,7 @@ impl Joining {
             let (address, mut stream) = match self.keys.connect(&self.addresses).await {
                 Ok(connected) => connected,
                 // The next run has taken the address.
-                Err(JoinError::OtherRun(_)) if has_met => break RUN_IS_OVER.to_owned(),
+                Err(JoinError::OtherRun(_)) if has_met => break Farewell::RunOver.to_string(),
                 Err(error @ JoinError::OtherRun(_))
                     if !self.outwaits_other_runs || since.elapsed() >= self.wait =>
                 {
@@ -84,8 +88,11 @@ impl Joining {
                 Ok(Ok(Reception::Leave(reason))) => break reason,
                 Ok(Ok(Reception::Begin)) => {
                     (self.tell)(&format!("working for the runner at {address}"));
-                    match port.serve(stream).await {
-                        Some(end) if is_final(&end) => break RUN_IS_OVER.to_owned(),
+                    match port.serve(stream).await? {
+                        // Either end may be the first to say so.
+                        Some(end) if end.farewell() == Some(&Farewell::RunOver) => {
+                            break Farewell::RunOver.to_string();
+                        }
                         Some(end) => (self.tell)(&format!("{end}; connecting again")),
                         None => {}
                     }
@@ -100,9 +107,4 @@ impl Joining {
         (self.tell)(&reason);
         Ok(())
     }
-}
-
-/// Whether a link has ended because the runner is done with this worker. Either end may be the first to say so.
-fn is_final(end: &End) -> bool {
-    matches!(end, End::Closed(reason) | End::ByeByPeer(reason) if reason == RUN_IS_OVER)
 }

@@ -8,7 +8,7 @@
 use std::fs::{DirBuilder, File, TryLockError};
 use std::io;
 use std::os::fd::AsFd;
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::{Duration, SystemTime};
@@ -16,16 +16,17 @@ use std::time::{Duration, SystemTime};
 use actix::{Actor, Addr};
 use flotilla_messages::Extent;
 use flotilla_messages::port::work::WorkMessage;
-use flotilla_messages::wire::Hello;
+use flotilla_messages::wire::{Farewell, Hello};
 use flotilla_net::join::JoinError;
 use flotilla_net::link::{self, ByteStream, Duplex, End, Link, PrivateSocket, Reception, greet};
 use flotilla_net::trust::TrustedKeys;
 use flotilla_net::trust::identity::Identity;
 use flotilla_os::files::lock_error;
-use flotilla_os::host_name;
+use flotilla_os::process::RunId;
+use flotilla_os::{PathExt, host_name};
 use flotilla_runtime::DeathWatch;
-use flotilla_sandbox::confine::guest_user;
-use flotilla_sandbox::limits::JobLimits;
+use flotilla_sandbox::confine::{Confinement, guest_user, is_installed};
+use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 use tokio::net::unix::pipe;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::{Instant, sleep, timeout};
@@ -48,6 +49,18 @@ const SWEEP_EVERY: Duration = Duration::from_secs(24 * 60 * 60);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// See [`WorkSettings::hold_killed`].
 const HOLD_KILLED: Duration = Duration::from_millis(500);
+/// How long a worker waits for the next pack: the runner serves the workers that came earlier first.
+const TURN_PATIENCE: Duration = Duration::from_secs(6 * 60 * 60);
+/// The default store of root's workers if `nobody`, who runs their tests, cannot reach root's home.
+const SYSTEM_STORE: &str = "/var/cache/flotilla/worker";
+
+/// The directory in which a worker keeps inputs.
+pub enum StoreAt {
+    /// The user has named it.
+    Named(PathBuf),
+    /// It is in the user's cache.
+    Default(PathBuf),
+}
 
 /// Where a worker finds its runner.
 pub enum RunnerAt {
@@ -59,20 +72,34 @@ pub enum RunnerAt {
     Address(Box<Joining>),
 }
 
+const STORE_ADVICE: &str =
+    "name another directory with --store, or set launch.ssh.store or launch.slurm.store";
+
 /// Why a worker has failed.
 #[derive(Debug, thiserror::Error)]
 pub enum WorkerError {
     /// The store cannot be created or locked.
-    #[error("cannot use the store {}: {source}", .path.display())]
+    #[error("cannot use the store {}: {source}; {STORE_ADVICE}", .path.display())]
     Store {
         /// The directory of the store.
         path: PathBuf,
         /// The system's error.
         source: io::Error,
     },
-    /// No job process  can be started.
+    /// No job process can be started.
     #[error(transparent)]
     Confinement(#[from] ConfinementError),
+    /// Tests would have to run as root.
+    #[error(
+        "{0}; tests do not run as root, so that user must be able to reach this program and the store: {STORE_ADVICE}"
+    )]
+    Unreachable(#[source] ConfinementError),
+    /// Confined tests could read the file with the secret.
+    #[error("tests could read the secret in {}: move it out of the system's directories, for example to /run", .0.display())]
+    ReadableSecret(PathBuf),
+    /// The worker cannot run the tests of this run.
+    #[error("{0}")]
+    Unfit(#[source] Farewell),
     /// There is no runner at this place, or it has refused the worker.
     #[error("cannot work for a runner at {place}: {reason}")]
     Runner {
@@ -96,28 +123,46 @@ pub enum WorkerError {
 /// [`WorkerError`]
 pub async fn serve_runner(
     runner: RunnerAt,
-    store: &Path,
+    store: StoreAt,
     slots: u16,
-    settings: WorkSettings,
+    mut settings: WorkSettings,
     stop: impl Future<Output = String>,
 ) -> Result<(), WorkerError> {
-    let (part, lock) = lock_part(store)
-        .await
-        .map_err(|source| WorkerError::Store {
-            path: store.into(),
-            source,
-        })?;
-    let (mut port, mut died) = WorkPort::start(&part, slots, settings).await?;
+    // Unconfined tests of the same user could otherwise read the secret from this process's environment or memory.
+    if let Err(error) = set_dumpable_behavior(DumpableBehavior::NotDumpable) {
+        log::warn!("cannot forbid tracing: {error}");
+    }
+    settings.hold_killed = HOLD_KILLED;
+    settings.patience.pack = TURN_PATIENCE;
+    let (StoreAt::Named(dir) | StoreAt::Default(dir)) = &store;
+    let (part, lock, confinement) = match (open_store(dir, &settings).await, &store) {
+        (Err(WorkerError::Unreachable(_)), StoreAt::Default(_)) => {
+            open_store(&Path::new(SYSTEM_STORE).join(host_name()), &settings).await?
+        }
+        (opened, _) => opened?,
+    };
+    if let RunnerAt::Address(joining) = &runner
+        && let Some(file) = &joining.secret_file
+        && is_readable(file, &confinement)
+    {
+        return Err(WorkerError::ReadableSecret(file.clone()));
+    }
+    let (mut port, mut died) = WorkPort::start(&part, slots, settings, confinement);
     if is_sweep_due(&lock) {
         port.handler.do_send(SweepInputs);
     }
     let (result, reason) = tokio::select! {
-        result = port.serve_all(runner) => (result, String::new()),
+        result = port.serve_all(runner, &part) => (result, String::new()),
         reason = stop => (Ok(()), reason),
         _ = died.recv() => (Err(WorkerError::Died), String::new()),
     };
     // An actor that has died needs no message.
-    let _ = port.handler.send(Stop { reason }).await;
+    let _ = port
+        .handler
+        .send(Stop {
+            reason: reason.into(),
+        })
+        .await;
     if timeout(CLOSE_TIMEOUT, port.link.open.drained())
         .await
         .is_err()
@@ -125,6 +170,66 @@ pub async fn serve_runner(
         log::debug!("not waiting any longer for a runner that does not read");
     }
     result
+}
+
+/// Locks a part of the store, and finds out how tests are confined there: fully if that is possible, and otherwise only as
+/// far as the settings require. Partial confinement fails many good tests, since it has no loopback and no unix sockets.
+async fn open_store(
+    store: &Path,
+    settings: &WorkSettings,
+) -> Result<(PathBuf, File, Confinement), WorkerError> {
+    let (part, lock) = lock_part(store)
+        .await
+        .map_err(|source| WorkerError::Store {
+            path: store.into(),
+            source,
+        })?;
+    let user = guest_user();
+    let mut confinement = match work::confinement(&part, settings, user).await {
+        Ok(best) => best.confinement,
+        Err(error) if user.is_some() && work::confinement(&part, settings, None).await.is_ok() => {
+            return Err(WorkerError::Unreachable(error));
+        }
+        Err(error) => return Err(error.into()),
+    };
+    if confinement.extent != Extent::Full {
+        confinement.extent = settings.confine;
+    }
+    Ok((part, lock, confinement))
+}
+
+/// Whether confined tests could read a file that only this user can read.
+fn is_readable(file: &Path, confinement: &Confinement) -> bool {
+    let Ok(real) = file.real_path() else {
+        return false;
+    };
+    let hides = |dir| {
+        Path::new(dir)
+            .real_path()
+            .is_ok_and(|dir| real.starts_with(dir))
+    };
+    let is_other_user = |user| real.metadata().is_ok_and(|file| file.uid() != user);
+    confinement.extent != Extent::Off
+        && !confinement.user.is_some_and(is_other_user)
+        && is_installed(&real)
+        && !confinement.hide.iter().any(hides)
+}
+
+/// Returns the id of the workers that use this part of a store. It outlives each of them, so that a run which has dismissed one
+/// knows it again after a restart.
+fn lasting_id(part: &Path) -> String {
+    let path = part.join("id");
+    let known = std::fs::read_to_string(&path).unwrap_or_default();
+    // The store may have been copied to another machine.
+    let suffix = format!("@{}", host_name().replace(' ', "-"));
+    if known.ends_with(&suffix) {
+        return known;
+    }
+    let id = format!("{}{suffix}", RunId::random());
+    if let Err(error) = std::fs::write(&path, &id) {
+        log::debug!("cannot write {}: {error}", path.display());
+    }
+    id
 }
 
 /// Returns the first numbered directory in the store that no other worker uses, with the lock on it.
@@ -169,24 +274,12 @@ struct WorkPort {
 }
 
 impl WorkPort {
-    async fn start(
+    fn start(
         part: &Path,
         slots: u16,
         settings: WorkSettings,
-    ) -> Result<(Self, UnboundedReceiver<DaemonEvent>), WorkerError> {
-        // The tests are the user's own, so any confinement will do: containers often allow none.
-        let settings = WorkSettings {
-            confine: Extent::Off,
-            limits: JobLimits::for_slots(slots),
-            hold_killed: HOLD_KILLED,
-            ..settings
-        };
-        let best = match work::confinement(part, &settings, guest_user()).await {
-            // Without namespaces, `nobody` cannot reach a store in root's home.
-            Err(_) if guest_user().is_some() => work::confinement(part, &settings, None).await,
-            best => best,
-        };
-        let confinement = best?.confinement;
+        confinement: Confinement,
+    ) -> (Self, UnboundedReceiver<DaemonEvent>) {
         let hello = Hello {
             confinement: Some(confinement.extent),
             name: host_name(),
@@ -219,14 +312,17 @@ impl WorkPort {
             link,
             links: 0,
         };
-        Ok((port, died))
+        (port, died)
     }
 
-    async fn serve_all(&mut self, runner: RunnerAt) -> Result<(), WorkerError> {
+    async fn serve_all(&mut self, runner: RunnerAt, part: &Path) -> Result<(), WorkerError> {
         let (place, stream) = match runner {
             RunnerAt::Stdio => ("standard input".into(), stdio()),
             RunnerAt::Socket(path) => (path.display().to_string(), accept(&path).await),
-            RunnerAt::Address(joining) => return joining.serve(self).await,
+            RunnerAt::Address(joining) => {
+                let id = joining.id.clone().unwrap_or_else(|| lasting_id(part));
+                return joining.serve(&id, self).await;
+            }
         };
         let failed = |error: io::Error| WorkerError::Runner {
             place: place.clone(),
@@ -234,7 +330,7 @@ impl WorkPort {
         };
         let mut stream = stream.map_err(failed)?;
         match greet(&mut *stream, std::env::consts::ARCH).await {
-            Ok(Reception::Begin) => drop(self.serve(stream).await),
+            Ok(Reception::Begin) => drop(self.serve(stream).await?),
             Ok(Reception::Leave(_)) => {}
             Err(error) if has_left(&error) => {}
             Err(error) => return Err(failed(error)),
@@ -243,10 +339,16 @@ impl WorkPort {
     }
 
     /// Serves one link until it ends. Returns how it has ended, if that is known.
-    async fn serve(&mut self, stream: Box<dyn ByteStream>) -> Option<End> {
+    async fn serve(&mut self, stream: Box<dyn ByteStream>) -> Result<Option<End>, WorkerError> {
         self.links += 1;
         let owner = self.handler.clone().recipient();
-        Link::<WorkMessage>::run_over(self.links, stream, Rc::clone(&self.link), owner).await
+        match Link::<WorkMessage>::run_over(self.links, stream, Rc::clone(&self.link), owner).await
+        {
+            Some(End::Closed(reason @ (Farewell::Unfit(_) | Farewell::StoreUnusable(_)))) => {
+                Err(WorkerError::Unfit(reason))
+            }
+            end => Ok(end),
+        }
     }
 }
 

@@ -12,14 +12,16 @@ use actix::{
 use ed25519_dalek::VerifyingKey;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::untrusted::{NAME, untrusted_text};
-use flotilla_messages::wire::{Codec, EncodeError, Greeting, Hello, Limits, Packet, Refused};
+use flotilla_messages::wire::{
+    Codec, EncodeError, Farewell, Greeting, Hello, Limits, Packet, Refused,
+};
 use flotilla_runtime::{CoreActor, Timed, Timer, has_runtime, reactor_now};
 use serde::Serialize;
 use tokio::sync::oneshot;
 
 use super::connect::{Secured, Securing, dialled};
 use super::core::{Allowance, Effect, Input, LinkCore, Timing};
-use super::end::{End, KEY_NOT_TRUSTED};
+use super::end::End;
 use super::gate::{LinkRecords, Place};
 use super::pump::{Closing, InboundFrame, NextRead, Open, Outgoing, WireMessage, pump};
 use super::tls::{Admission, Tls};
@@ -151,7 +153,7 @@ pub struct AllowMessages {
 #[rtype(result = "()")]
 pub struct Close {
     /// The reason, shown to users at the other end.
-    pub reason: String,
+    pub reason: Farewell,
 }
 
 /// Why a message cannot be sent.
@@ -457,7 +459,7 @@ impl<M: WireMessage> Link<M> {
             InboundFrame::Broke(end) => Input::Broke(end),
             InboundFrame::Packet(Packet::Bye { reason }) => Input::Bye(reason),
             InboundFrame::Packet(_) if !self.may_still_speak() => {
-                Input::Close(KEY_NOT_TRUSTED.into())
+                Input::Close(Farewell::Distrusted(String::new()))
             }
             InboundFrame::Packet(Packet::Heartbeat) => Input::Heartbeat,
             InboundFrame::Packet(Packet::Message(message)) => {

@@ -15,7 +15,7 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite, BufReader};
 use tokio::net::TcpStream;
 use tokio_rustls::{LazyConfigAcceptor, TlsConnector, TlsStream};
 
-use super::end::{End, OUR_KEY_UNKNOWN, THEIR_KEY_UNKNOWN};
+use super::end::{End, TlsFailure};
 use super::gate::Place;
 use super::listen::connect_unix;
 use super::tls::Tls;
@@ -54,11 +54,11 @@ impl Secured {
                 .export_keying_material([0; 32], EXPORTER, None),
         };
         let Some([shown, ..]) = stream.get_ref().1.peer_certificates() else {
-            return Err(End::Insecure("the peer presented no key".into()));
+            return Err(other_failure("the peer presented no key"));
         };
         Ok(Self {
-            key: key_from_spki(shown).map_err(|error| End::Insecure(error.to_string()))?,
-            exporter: exporter.map_err(|error| End::Insecure(error.to_string()))?,
+            key: key_from_spki(shown).map_err(other_failure)?,
+            exporter: exporter.map_err(other_failure)?,
             stream: Box::new(stream),
         })
     }
@@ -74,12 +74,12 @@ pub fn accepted(socket: Box<dyn ByteStream>, tls: &Tls, place: Rc<Place>) -> Sec
         let handshake = async {
             // Only to look at the first byte: larger reads bypass the buffer.
             let mut socket = BufReader::with_capacity(1, socket);
-            if socket.fill_buf().await.map_err(insecure)?.is_empty() {
+            if socket.fill_buf().await.map_err(other_failure)?.is_empty() {
                 return Err(End::Checked);
             }
             let begun = LazyConfigAcceptor::new(Acceptor::default(), socket)
                 .await
-                .map_err(insecure)?;
+                .map_err(other_failure)?;
             place.spoke();
             begun.into_stream(config).await.map_err(insecure)
         };
@@ -91,11 +91,15 @@ pub fn accepted(socket: Box<dyn ByteStream>, tls: &Tls, place: Rc<Place>) -> Sec
 pub fn dialled(to: Endpoint, expected: Option<Fingerprint>, tls: &Tls) -> Securing {
     let connector = TlsConnector::from(tls.client.clone());
     Box::pin(async move {
-        let socket = connect(&to)
-            .await
-            .map_err(|error| End::Unreachable(error.to_string()))?;
+        let socket = connect(&to).await.map_err(|error| match error.kind() {
+            io::ErrorKind::ConnectionRefused => End::PortClosed,
+            _ => End::Unreachable(error.to_string()),
+        })?;
         let name = ServerName::IpAddress(to.address().ip().into());
-        let stream = connector.connect(name, socket).await.map_err(insecure)?;
+        let stream = connector
+            .connect(name, socket)
+            .await
+            .map_err(other_failure)?;
         let secured = Secured::new(stream.into())?;
         let found = Fingerprint::from_key(&secured.key);
         if let Some(expected) = expected
@@ -146,7 +150,7 @@ pub fn broke(error: &io::Error) -> End {
         // With TLS 1.3 a client completes the handshake before the server has checked its key, and learns of a
         // rejection only when it reads.
         Some(Error::AlertReceived(AlertDescription::UnknownCA)) => End::Insecure(describe(error)),
-        _ => End::Cut(describe(error)),
+        _ => End::Cut(describe(error).to_string()),
     }
 }
 
@@ -154,15 +158,19 @@ fn tls_error(error: &io::Error) -> Option<&Error> {
     error.get_ref()?.downcast_ref()
 }
 
-fn describe(error: &io::Error) -> String {
-    // rustls adds an explanation for developers.
-    if error.kind() == io::ErrorKind::UnexpectedEof {
-        return CLOSED_UNEXPECTEDLY.into();
-    }
-    match tls_error(error) {
-        Some(Error::AlertReceived(AlertDescription::UnknownCA)) => OUR_KEY_UNKNOWN.into(),
+fn other_failure(why: impl ToString) -> End {
+    End::Insecure(TlsFailure::Other(why.to_string()))
+}
+
+fn describe(error: &io::Error) -> TlsFailure {
+    TlsFailure::Other(match tls_error(error) {
+        // rustls adds an explanation for developers.
+        _ if error.kind() == io::ErrorKind::UnexpectedEof => CLOSED_UNEXPECTEDLY.into(),
+        Some(Error::AlertReceived(AlertDescription::UnknownCA)) => {
+            return TlsFailure::OurKeyUnknown;
+        }
         Some(Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
-            THEIR_KEY_UNKNOWN.into()
+            return TlsFailure::TheirKeyUnknown;
         }
         Some(Error::InvalidCertificate(CertificateError::BadEncoding)) => {
             "the peer's key is not an Ed25519 key".into()
@@ -172,5 +180,5 @@ fn describe(error: &io::Error) -> String {
             format!("this is TLS, but not with raw public keys ({error})")
         }
         _ => error.to_string(),
-    }
+    })
 }

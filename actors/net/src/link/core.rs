@@ -9,7 +9,7 @@
 use std::time::{Duration, Instant};
 
 use flotilla_messages::untrusted::{NAME, SHORT, untrusted_text};
-use flotilla_messages::wire::{Hello, Refused, Versions};
+use flotilla_messages::wire::{Farewell, Hello, Refused, Versions};
 
 use super::end::{End, Stage};
 
@@ -76,7 +76,7 @@ pub enum Input {
     /// The owner has handled the last message. Until then the next one waits, and the peer's silence does not count.
     Delivered,
     /// The peer's Bye was received.
-    Bye(String),
+    Bye(Farewell),
     /// We sent something, so the time to the next heartbeat starts again.
     Sent,
     /// Allows a peer with an untrusted key this many more messages, and this much more time.
@@ -87,7 +87,7 @@ pub enum Input {
         time: Duration,
     },
     /// Close the link from this end; with Bye if it is up.
-    Close(String),
+    Close(Farewell),
     /// The link broke, so that neither a refusal nor Bye can be sent: cut, crowded, or a protocol violation.
     Broke(End),
 }
@@ -102,7 +102,7 @@ pub enum Effect {
     /// Send a heartbeat.
     SendHeartbeat,
     /// Send Bye with this reason.
-    SendBye(String),
+    SendBye(Farewell),
     /// The link is up.
     Up {
         /// The peer's Hello.
@@ -337,7 +337,7 @@ impl LinkCore {
             Input::Message => {
                 if let Some((_, to_come)) = &mut up.stranger {
                     let Some(rest) = to_come.checked_sub(1) else {
-                        self.bye("untrusted keys may not send more messages", effects);
+                        self.bye("untrusted keys may not send more messages".into(), effects);
                         return;
                     };
                     *to_come = rest;
@@ -347,7 +347,7 @@ impl LinkCore {
             }
             Input::Delivered => up.delivering = false,
             Input::Bye(reason) => {
-                self.end(End::ByeByPeer(untrusted_text(reason, SHORT)), effects);
+                self.end(End::ByeByPeer(reason.sanitized(SHORT)), effects);
                 return;
             }
             Input::Sent => up.spoke = now,
@@ -355,7 +355,7 @@ impl LinkCore {
                 up.stranger = up.stranger.map(|_| (now + time, messages));
             }
             Input::Close(reason) => {
-                self.bye(&reason, effects);
+                self.bye(reason, effects);
                 return;
             }
             Input::Broke(end) | Input::Unsecured(end) => {
@@ -374,7 +374,7 @@ impl LinkCore {
 
     fn check_deadlines(&mut self, now: Instant, mut up: Up, effects: &mut Vec<Effect>) {
         if up.stranger.is_some_and(|(until, _)| now >= until) {
-            self.bye("the time limit for untrusted keys is over", effects);
+            self.bye("the time limit for untrusted keys is over".into(), effects);
             return;
         }
         if !up.delivering {
@@ -395,9 +395,9 @@ impl LinkCore {
         self.state = LinkState::Up(up);
     }
 
-    fn bye(&mut self, reason: &str, effects: &mut Vec<Effect>) {
-        effects.push(Effect::SendBye(reason.to_owned()));
-        self.end(End::Closed(reason.to_owned()), effects);
+    fn bye(&mut self, reason: Farewell, effects: &mut Vec<Effect>) {
+        effects.push(Effect::SendBye(reason.clone()));
+        self.end(End::Closed(reason), effects);
     }
 
     fn violated(&mut self, how: &str, effects: &mut Vec<Effect>) {

@@ -4,8 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use flotilla_messages::Fingerprint;
-use flotilla_messages::port::work::DRAINED;
-use flotilla_messages::wire::Versions;
+use flotilla_messages::wire::{Farewell, Versions};
 
 /// A stage of a link's start that has a time limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,16 +24,19 @@ impl fmt::Display for Stage {
     }
 }
 
-/// The reason in Bye if the other end's key has lost its trust. Another reason may follow after a colon. Both ends show
-/// it, so it names neither of them.
-pub const KEY_NOT_TRUSTED: &str = "key no longer trusted";
-/// The reason in Bye if a daemon shuts down.
-pub const SHUTTING_DOWN: &str = "peerd is shutting down";
-
-/// Why a handshake has failed if the other end did not admit this end's key.
-pub(super) const OUR_KEY_UNKNOWN: &str = "the peer does not trust our key";
-/// Why a handshake has failed if this end did not admit the other end's key.
-pub(super) const THEIR_KEY_UNKNOWN: &str = "the peer's key is not trusted";
+/// Why a TLS handshake has failed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum TlsFailure {
+    /// The other end did not admit this end's key.
+    #[error("the peer does not trust our key")]
+    OurKeyUnknown,
+    /// This end did not admit the other end's key.
+    #[error("the peer's key is not trusted")]
+    TheirKeyUnknown,
+    /// Anything else, such as another program at that port.
+    #[error("{0}")]
+    Other(String),
+}
 
 /// How a link ended. The text of this error reads well after "link to 10.0.0.7:9992 ended: ". Text from a peer is
 /// escaped in it.
@@ -43,12 +45,15 @@ pub enum End {
     /// The connection could not be made.
     #[error("cannot connect: {0}")]
     Unreachable(String),
+    /// The machine answered that nothing listens at the port.
+    #[error("cannot connect: {}", rustix::io::Errno::CONNREFUSED)]
+    PortClosed,
     /// An accepted connection was closed before it sent anything: somebody only checked that the port answers.
     #[error("closed before anything was sent")]
     Checked,
     /// The TLS handshake failed, for example because of an unknown key or another program at that port.
     #[error("TLS handshake failed: {0}")]
-    Insecure(String),
+    Insecure(TlsFailure),
     /// The handshake showed a different key from the one that was dialled.
     #[error("key {found} answered, expected {expected}")]
     OtherKey {
@@ -76,10 +81,10 @@ pub enum End {
     },
     /// This end closed the link in order.
     #[error("closed: {0}")]
-    Closed(String),
+    Closed(Farewell),
     /// The peer closed the link in order.
-    #[error("{}", words_of_peer("closed by the peer", .0))]
-    ByeByPeer(String),
+    #[error("{}", .0.about_sender("closed by the peer"))]
+    ByeByPeer(Farewell),
     /// The connection ended without Bye.
     #[error("connection lost: {0}")]
     Cut(String),
@@ -94,36 +99,34 @@ pub enum End {
     Violated(String),
 }
 
-/// Turns the reason that a peer gave for leaving or refusing into text about that peer. `otherwise` comes before a reason
-/// that is not one of the constants above.
-pub fn words_of_peer(otherwise: &str, reason: &str) -> String {
-    match reason.strip_prefix(KEY_NOT_TRUSTED) {
-        Some(why) => format!("it no longer trusts this machine{why}"),
-        None if reason == SHUTTING_DOWN => "it is shutting down".to_owned(),
-        None if reason == DRAINED => reason.to_owned(),
-        None => format!("{otherwise}: {reason}"),
-    }
-}
-
 impl End {
     /// Whether the handshake has failed because one end did not admit the other's key.
     pub fn is_unknown_key(&self) -> bool {
-        matches!(self, Self::Insecure(why) if why == OUR_KEY_UNKNOWN || why == THEIR_KEY_UNKNOWN)
+        matches!(
+            self,
+            Self::Insecure(TlsFailure::OurKeyUnknown | TlsFailure::TheirKeyUnknown)
+        )
     }
 
     /// Whether nothing answered at the address that was dialled. If the peer's datagrams arrive, a firewall may be the
     /// reason.
     pub fn is_no_answer(&self) -> bool {
-        matches!(self, Self::Unreachable(_) | Self::Late(Stage::Handshake))
+        matches!(
+            self,
+            Self::Unreachable(_) | Self::PortClosed | Self::Late(Stage::Handshake)
+        )
     }
 
-    /// Whether the machine answered that nothing listens at the port.
-    pub fn is_port_closed(&self) -> bool {
-        matches!(self, Self::Unreachable(error) if *error == rustix::io::Errno::CONNREFUSED.to_string())
+    /// Returns the reason that either end gave, if the link has ended in order.
+    pub fn farewell(&self) -> Option<&Farewell> {
+        match self {
+            Self::Closed(reason) | Self::ByeByPeer(reason) => Some(reason),
+            _ => None,
+        }
     }
 
     /// Whether one of the two ends announced the end, so that nothing is wrong with the network or with either program.
     pub fn in_order(&self) -> bool {
-        matches!(self, Self::Closed(_) | Self::ByeByPeer(_))
+        self.farewell().is_some()
     }
 }

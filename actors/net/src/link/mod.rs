@@ -37,7 +37,7 @@ pub use actor::{
 pub use connect::{ByteStream, Securing};
 pub use connect::{broke, dialled};
 pub use core::{Allowance, Effect, Input, LinkCore, Timing};
-pub use end::{End, KEY_NOT_TRUSTED, SHUTTING_DOWN, Stage, words_of_peer};
+pub use end::{End, Stage, TlsFailure};
 pub use gate::LinkRecords;
 pub use gate::{Occupancy, Quotas, RefusedConnection};
 pub use listen::PrivateSocket;

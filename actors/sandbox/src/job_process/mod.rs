@@ -83,6 +83,8 @@ pub struct JobSetup {
     pub client: Option<ClientPaths>,
     /// Commands that must run before the job is ready. Each program is relative to the root.
     pub probes: Vec<Vec<String>>,
+    /// What the engines that are scripts must answer before that.
+    pub fingerprints: Vec<flotilla_messages::packet::EngineFingerprint>,
 }
 
 impl JobSetup {
@@ -101,6 +103,7 @@ impl JobSetup {
             viewed: false,
             client: None,
             probes: Vec::new(),
+            fingerprints: Vec::new(),
         }
     }
 

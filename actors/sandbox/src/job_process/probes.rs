@@ -6,6 +6,7 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use flotilla_execution::executor::LeaseId;
+use flotilla_messages::packet::VersionAnswer;
 use flotilla_messages::{Exit, Output};
 use flotilla_os::ReadRoot;
 use flotilla_os::process::{Launch, Launcher, Limits, StopSwitch, Worker};
@@ -26,25 +27,53 @@ const PROBE_OUTPUT: usize = 500;
 
 /// Why this machine cannot run a client's engine, with the paths that the client knows.
 #[derive(Debug, thiserror::Error)]
-#[error("the engine does not work here: {0}")]
-pub(super) struct ProbeError(String);
+pub(super) enum ProbeError {
+    #[error("the engine does not work here: {0}")]
+    Fails(String),
+    #[error("{0}")]
+    Differs(String),
+}
 
-/// Runs the job's probes, until one fails.
+/// Runs the job's probes and compares its fingerprints, until one fails.
 pub(super) fn run(setup: &JobSetup) -> Result<(), ProbeError> {
     let launcher = Launcher::new(ReadRoot::new(&setup.root), setup.env.clone());
     let client = setup.client.clone().unwrap_or_default();
     let marker = setup.run.value(PROBE);
     let begun = Instant::now();
-    for (program, args) in setup.probes.iter().filter_map(|words| words.split_first()) {
-        let mut argv = vec![launcher.root().join(program).into_os_string()];
-        argv.extend(args.iter().map(Into::into));
+    let in_root = |words: &[String]| {
+        let mut argv: Vec<OsString> = words.iter().map(Into::into).collect();
+        if let Some(program) = argv.first_mut() {
+            *program = launcher.root().join(&program).into();
+        }
+        argv
+    };
+    for argv in setup.probes.iter().map(|words| in_root(words)) {
         let timeout = PROBE_TIME.saturating_sub(begun.elapsed());
-        let failure = match output(&launcher, &argv, &marker, timeout) {
+        let failure = match output(&launcher, &argv, &marker, timeout, PROBE_OUTPUT) {
             Ok(output) => probe_failure(&argv.join(OsStr::new(" ")).to_string_lossy(), &output),
             Err(error) => Some(error.to_string()),
         };
         if let Some(why) = failure {
-            return Err(ProbeError(client.rewrite_text(why)));
+            return Err(ProbeError::Fails(client.rewrite_text(why)));
+        }
+    }
+    for fingerprint in &setup.fingerprints {
+        let argv = in_root(&fingerprint.argv);
+        let timeout = PROBE_TIME.saturating_sub(begun.elapsed());
+        // Paths may be longer here than on the client.
+        let output = output(
+            &launcher,
+            &argv,
+            &marker,
+            timeout,
+            2 * VersionAnswer::MAX_BYTES,
+        )
+        .map_err(|error| ProbeError::Fails(client.rewrite_text(error.to_string())))?;
+        let mut answer =
+            VersionAnswer::new(output.exit, &output.stdout.bytes, &output.stderr.bytes);
+        answer.text = client.rewrite_text(answer.text);
+        if let Some(difference) = fingerprint.difference(&answer) {
+            return Err(ProbeError::Differs(difference));
         }
     }
     Ok(())
@@ -55,6 +84,7 @@ fn output(
     argv: &[OsString],
     marker: &str,
     timeout: Duration,
+    cap: usize,
 ) -> io::Result<Output> {
     let env = BTreeMap::new();
     let launch = Launch::plain(argv, &env, &[], marker);
@@ -62,7 +92,7 @@ fn output(
         timeout,
         grace: None,
         abort: false,
-        cap: PROBE_OUTPUT,
+        cap,
     };
     let never = StopSwitch::new()?;
     let ended = Worker::new()?

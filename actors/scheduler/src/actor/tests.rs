@@ -203,8 +203,7 @@ fn a_peer_that_falls_silent_holds_up_nothing() {
 
 #[test]
 fn a_peer_on_which_everything_fails_is_found_out() {
-    let notice =
-        "bob gets no more tests: 3 tests failed or were skipped there, but not on this machine";
+    let notice = "bob gets no more tests: 3 of its results differed from those of other machines";
     let events = check(Manner::Failing, Some(notice));
     let differ = reports(&events)
         .iter()

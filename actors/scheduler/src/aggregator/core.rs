@@ -6,7 +6,7 @@ use flotilla_execution::executor::LeaseResult;
 use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::{
     Asked, Captured, CaseId, Counts, Event, EventKind, ExitCode, InfraError, Moment, Omission,
-    Progress, RunEnd, RunStatus, StopReason, Summary, TestReport,
+    Outcome, Progress, RunEnd, RunStatus, StopReason, Summary, TestReport,
 };
 
 use super::{AggregatorMsg, Attempt};
@@ -184,11 +184,17 @@ impl AggregatorCore {
         }
         if let Some(there) = &report.refuted {
             let peer = there.place.peer().unwrap_or_default();
-            let what = there
-                .skip_reason()
-                .map_or("failed".into(), |reason| format!("was skipped ({reason})"));
+            let what = match there.skip_reason() {
+                Some(reason) => format!("was skipped ({reason})"),
+                None if there.outcome == Outcome::Pass => "passed unexpectedly".into(),
+                None => "failed".into(),
+            };
+            let place = match report.place.peer() {
+                Some(other) => format!("on {other}"),
+                None => "here".into(),
+            };
             let text = format!(
-                "{} {what} on {peer}, but not when it was rerun here",
+                "{} {what} on {peer}, but not when it was rerun {place}",
                 report.name
             );
             events.push(self.progress.event(now, EventKind::Notice(text)));
@@ -292,8 +298,9 @@ mod tests {
             at: moment.at + since,
         }
     }
-    use crate::fake;
     use flotilla_execution::executor::{Failed, Judged};
+
+    use crate::fake;
 
     fn judged(outcome: Outcome, expected: Outcome) -> LeaseResult {
         let mut case = fake::case(CaseId(1), &["true"]);
@@ -535,6 +542,7 @@ mod tests {
         let test = CaseId(1);
         let refuted = Some(Box::new(Attempt {
             place: Place::Peer("bob".into()),
+            ending: judged(Outcome::Fail, Outcome::Pass),
             ..attempt.clone()
         }));
         let effects = handled(

@@ -64,9 +64,10 @@ impl SchedulerCore {
 
     /// Returns `None` if no test waits.
     fn supply(&mut self, now: Instant) -> Option<Supply> {
-        let waiting =
-            self.table.ready(|group| self.leases.is_free(group)) + self.refusals.waiting();
-        if waiting == 0 && !self.confirmations.any_to_lease() && self.reruns.waiting() == 0 {
+        let waiting = self.table.ready(|group| self.leases.is_free(group))
+            + self.refusals.waiting()
+            + self.confirmations.waiting();
+        if waiting == 0 && self.reruns.waiting() == 0 {
             return None;
         }
         let all = || self.executors.iter().map(|(_, executor)| executor);
@@ -97,10 +98,12 @@ impl SchedulerCore {
         id: ExecutorId,
         executor: &Executor,
     ) -> Option<Offer> {
-        if !executor.has_credit() {
+        if !executor.has_room() {
             return None;
         }
         let (rate, mut limit) = match supply {
+            // It gets only confirmations. All peers may be in doubt, and wait for one another.
+            _ if executor.in_doubt => (0.0, executor.slots() + executor.withdrawn),
             Supply::Plenty if self.wants_batch(executor) => (0.0, executor.credit),
             Supply::Plenty => return None,
             Supply::Short { left, total_rate } => {
@@ -124,7 +127,7 @@ impl SchedulerCore {
     fn wants_batch(&self, executor: &Executor) -> bool {
         let free = executor.credit.saturating_sub(executor.leased);
         let is_low = executor.leased <= executor.slots();
-        let confirms = executor.is_local() && self.confirmations.any_to_lease();
+        let confirms = executor.is_local() && self.confirmations.waiting() > 0;
         // Others wait for such a test, so that it waits for no batch.
         let may = |constraint: Constraint| executor.may_have(constraint, &self.leases);
         is_low || confirms || free >= executor.credit / 4 || self.table.has_constrained(may)
@@ -133,15 +136,14 @@ impl SchedulerCore {
     /// Leases tests to an executor until it has `limit` leases, or no test is left that it may run.
     fn fill(&mut self, now: Instant, id: ExecutorId, limit: usize) {
         while let Some(executor) = self.executors.get(id)
-            && executor.has_credit()
+            && executor.has_room()
         {
             let is_full = executor.leased >= limit;
-            // Confirmations come first, even beyond the limit: only this machine can run them, and a peer in doubt gets
-            // no tests until they have ended.
-            if executor.is_local() && self.confirm_next(now, id) {
+            let is_in_doubt = executor.in_doubt;
+            if self.confirm_next(now, id, is_full) {
                 continue;
             }
-            if is_full || self.is_being_emptied(id) {
+            if is_full || is_in_doubt || self.is_being_emptied(id) {
                 return;
             }
             // Reruns that decide whether the run goes on come before new tests. Other reruns come after all of them.

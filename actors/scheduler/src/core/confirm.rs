@@ -1,25 +1,146 @@
-//! Confirmation of results: this machine checks unexpected and skipped results of peers before they count, and a peer
-//! whose results differ too often gets no more tests.
+//! Confirmation of results: some results of each peer are held until another machine has run the test too.
+//!
+//! `trust` chooses these results. If this machine can run the test, its result decides; otherwise the peers vote, see
+//! `ballot`. A peer that is overruled too often is discredited, see `audit`.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::time::Instant;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::{Duration, Instant};
 
 use flotilla_execution::executor::{ExecutorId, LeaseId, LeaseResult};
 use flotilla_messages::confinement::PEERS_CONFINE;
 use flotilla_messages::{Place, Times, Why};
 
 use super::SchedulerCore;
+use super::ballot::{Ballot, Class};
 use super::effect::Effect;
+use super::executors::Executor;
 use super::leases::Leased;
 use super::table::Index;
+use super::trust::{Confirmer, TrackRecord};
 use crate::aggregator::Attempt;
 use crate::options::ConfirmFailures;
 
-/// A peer gets no more tests once this many of its unexpected results were as expected here.
-const MAX_DIFFERENCES: u32 = 3;
-/// A peer with this many unconfirmed failures gets no leases until as many are confirmed, so that a broken peer cannot
-/// drain the queue.
-const MAX_PENDING: usize = 3;
+/// An expected result that took longer than this is not confirmed once no test waits: the run would be longer by as much.
+const MAX_PROLONGATION: Duration = Duration::from_secs(2);
+/// How often each peer runs a test on which they disagree. The second time can show that the test is flaky.
+const MAX_ROUNDS: usize = 2;
+/// An executor looks at this many waiting confirmations, so that a long queue for another one costs little.
+const MAX_SCANNED: usize = 128;
+
+/// Why a test runs on another machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// To confirm a result that is held.
+    Confirm(Confirmer),
+    /// To try the baseline, which only this machine has, on a test that has passed.
+    TryBaseline,
+    /// To reproduce a verdict from a peer that has been discredited since.
+    Audit,
+}
+
+/// A result of a peer that is in question.
+pub(super) struct Confirmation {
+    pub(super) purpose: Purpose,
+    /// The peer, and the class of its result.
+    pub(super) peer: String,
+    pub(super) class: Class,
+    /// The results so far. Those of an audit do not include the one in question.
+    pub(super) ballot: Ballot,
+    /// The lease that is to give the next result.
+    pub(super) lease: Option<LeaseId>,
+    /// The number of results that a peer may contribute.
+    rounds: usize,
+    /// The executors that had a lease for it, and gave no result.
+    excluded: Vec<ExecutorId>,
+    /// Whether it counts as [open](TrackRecord::open) for the peer.
+    is_counted: bool,
+}
+
+impl Confirmation {
+    pub(super) fn new(purpose: Purpose, peer: String, class: Class) -> Self {
+        Self {
+            purpose,
+            peer,
+            class,
+            ballot: Ballot::default(),
+            lease: None,
+            rounds: 1,
+            excluded: Vec::new(),
+            is_counted: false,
+        }
+    }
+
+    /// Whether a reliable peer can stand in for this machine: nothing has gone wrong so far.
+    fn is_routine(&self) -> bool {
+        let results = self.ballot.results.len();
+        self.excluded.is_empty()
+            && match self.purpose {
+                Purpose::Confirm(confirmer) => confirmer == Confirmer::AnyReliable && results == 1,
+                Purpose::TryBaseline => false,
+                Purpose::Audit => results == 0,
+            }
+    }
+
+    /// Whether the results so far can count if nobody confirms them.
+    fn is_undisputed(&self) -> bool {
+        self.purpose != Purpose::Audit && self.ballot.common_class().is_some()
+    }
+}
+
+/// All results that are in question. Each has a lease, or is in one of the three queues.
+#[derive(Default)]
+pub(super) struct Confirmations {
+    pub(super) open: BTreeMap<Index, Confirmation>,
+    /// Those that an executor of the run may take.
+    to_lease: VecDeque<Index>,
+    /// Undisputed ones that no executor may take. They wait only while another peer is joining.
+    awaiting: Vec<Index>,
+    /// The others that no executor may take. They wait until nothing else is left to do.
+    undecided: Vec<Index>,
+    /// Whether executors have come or gone since the queues were filled.
+    is_stale: bool,
+    /// The tests whose verdict is a peer's result that this machine has confirmed.
+    pub(super) confirmed_here: BTreeSet<Index>,
+    /// Whether a verdict has turned out to be wrong. Its audit stays open, and is in no queue.
+    pub(super) has_failed_audit: bool,
+    /// Whether a result has counted because no other machine was there, and whether any was compared.
+    any_released: bool,
+    any_compared: bool,
+}
+
+impl Confirmations {
+    pub(super) fn has(&self, index: Index) -> bool {
+        self.open.contains_key(&index)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.open.is_empty()
+    }
+
+    /// Returns the number of those that wait for a lease.
+    pub(super) fn waiting(&self) -> usize {
+        self.to_lease.len()
+    }
+
+    /// Records that an executor has come or gone.
+    pub(super) fn executors_changed(&mut self) {
+        self.is_stale = true;
+    }
+
+    /// Takes confirmations that were closed out of the queues, and has the others queued anew.
+    pub(super) fn drop_closed(&mut self) {
+        let is_open = |index: &Index| self.open.contains_key(index);
+        self.to_lease.retain(is_open);
+        self.awaiting.retain(is_open);
+        self.undecided.retain(is_open);
+        self.is_stale = true;
+    }
+
+    /// Whether results were to be confirmed, and none could be.
+    pub(super) fn none_was_possible(&self) -> bool {
+        self.any_released && !self.any_compared
+    }
+}
 
 impl SchedulerCore {
     /// Handles the result of a test that an executor has run.
@@ -31,305 +152,425 @@ impl SchedulerCore {
         effects: &mut Vec<Effect>,
     ) {
         let index = leased.index;
-        let place = self.executors.place(leased.executor);
         let attempt = Attempt {
             ending,
-            place,
+            place: self.executors.place(leased.executor),
             number: leased.attempt,
             times,
         };
-        if let Some(held) = self.confirmations.held.remove(&index) {
-            self.compare(index, held, attempt, effects);
-            return;
-        }
-        // The peer may lack what the test needs, and this machine may have it. So a skip is in question as well.
-        if let Place::Peer(peer) = &attempt.place
-            && (!attempt.as_expected() || attempt.is_skipped() || self.excuses.recall(&attempt))
-            && !self.reruns.has(index)
-        {
-            let denial = attempt.denial();
-            if self.may_confirm(index, peer, attempt.may_be_due_to_machine()) {
-                let peer = peer.clone();
-                self.hold(
-                    leased,
-                    Held {
-                        attempt,
-                        peer,
-                        denial,
-                        here: None,
-                    },
-                );
-                return;
-            }
-        }
-        self.count_attempt(index, attempt, None, effects);
-    }
-
-    /// Ends a confirmation: compares the result that was held with the one from this machine, and lets one count.
-    fn compare(&mut self, index: Index, held: Held, here: Attempt, effects: &mut Vec<Effect>) {
-        let Held {
-            attempt: there,
-            peer,
-            denial,
-            ..
-        } = held;
-        let test = self.table.id(index);
-        self.confirmations.peer(&peer).pending -= 1;
-        if here.ending.changed().is_some() || there.ending.changed().is_some() {
-            // The two attempts ran different files, which says nothing about the peer. If only the peer had the files
-            // that the run began with, its result counts.
-            log::debug!("{test:?} cannot be confirmed: its files have changed");
-            self.update_doubt(&peer);
-            let counts = if here.ran_with_changes() && !there.ran_with_changes() {
-                there
+        if let Some(confirmation) = self.confirmations.open.get_mut(&index) {
+            confirmation.lease = None;
+            confirmation.ballot.results.push(attempt);
+            self.leases.count_attempt(index, leased.attempt);
+            self.confirmations.any_compared = true;
+            if confirmation.purpose == Purpose::Audit {
+                self.continue_audit(index);
             } else {
-                here
-            };
-            self.count_attempt(index, counts, None, effects);
-            return;
-        }
-        if there.as_expected() && !there.is_skipped() {
-            // The test ran here only for a trial of the baseline, which says nothing about the peer.
-            self.update_doubt(&peer);
-            let counts = if here.is_skipped() { there } else { here };
-            self.count_attempt(index, counts, None, effects);
-            return;
-        }
-        let is_same = here.is_skipped() && there.is_skipped();
-        let differs = here.as_expected() && !is_same;
-        log::debug!("{test:?} was checked against {peer} (differs: {differs}, denial: {denial:?})");
-        self.count_attempt(index, here, differs.then(|| Box::new(there)), effects);
-        match denial {
-            // A skip on both machines shows nothing about the peer's failures, so it uses up no confirmation.
-            _ if is_same => self.agreed(&peer),
-            _ if !differs => self.confirmed(&peer, effects),
-            Some(error) => self.excuse(&peer, error, effects),
-            None => self.refuted(&peer, effects),
+                self.compare(index, effects);
+            }
+        } else if let Place::Peer(peer) = &attempt.place
+            && let Some(purpose) = self.purpose_of_confirmation(index, peer, &attempt)
+        {
+            let confirmation = Confirmation::new(purpose, peer.clone(), Class::of(&attempt));
+            self.hold(index, confirmation, attempt);
+        } else {
+            self.count_attempt(index, attempt, None, effects);
         }
     }
 
-    /// Leases the next test whose result waits for confirmation to this local executor. Returns whether there was one.
-    pub(super) fn confirm_next(&mut self, now: Instant, id: ExecutorId) -> bool {
-        let next = self
-            .confirmations
-            .to_lease
-            .iter()
-            .position(|&index| self.is_allowed(id, index));
-        let Some(index) = next.and_then(|at| self.confirmations.to_lease.remove(at)) else {
-            return false;
+    /// Decides whether a result of a peer is held.
+    fn purpose_of_confirmation(
+        &mut self,
+        index: Index,
+        peer: &str,
+        attempt: &Attempt,
+    ) -> Option<Purpose> {
+        if self.trust.policy == ConfirmFailures::Off
+            || self.ending.has_begun()
+            || self.reruns.has(index)
+        {
+            return None;
+        }
+        let runs_locally = self.runs_locally(index);
+        let is_last = self.all_found && self.table.waiting() == 0;
+        let confirmer = match Class::of(attempt) {
+            // A rerun would call the test flaky if the failure is the peer's fault.
+            Class::Unexpected if attempt.denial().is_some() || self.reruns.applies_to(attempt) => {
+                Some(Confirmer::ThisMachine)
+            }
+            Class::Unexpected => self.trust.sample_unexpected(peer),
+            // The peer may lack what the test needs, and a skip would leave the run green.
+            Class::Skipped if runs_locally => Some(Confirmer::ThisMachine),
+            Class::Expected if runs_locally && self.excuses.recall(attempt) => {
+                return Some(Purpose::TryBaseline);
+            }
+            _ if attempt.is_cached() || (is_last && attempt.duration() > MAX_PROLONGATION) => None,
+            Class::Expected | Class::Skipped => self.trust.sample_expected(peer, attempt),
         };
-        if let Some(mut held) = self.confirmations.held.remove(&index) {
-            let peer = held.peer.clone();
-            held.here = Some(self.lease(now, id, index, Why::Confirmation { peer }));
-            self.confirmations.held.insert(index, held);
-        }
-        true
+        confirmer.map(Purpose::Confirm)
     }
 
-    fn may_confirm(&self, index: Index, peer: &str, is_suspect: bool) -> bool {
-        self.confirmations.wants(peer, is_suspect)
-            && !self.ending.has_begun()
-            && self.runs_locally(index)
-    }
-
-    /// Holds a peer's unexpected result until this machine has run the test, too.
-    fn hold(&mut self, leased: &Leased, mut held: Held) {
-        let index = leased.index;
+    /// Holds a peer's result until another machine has run the test, too.
+    fn hold(&mut self, index: Index, mut confirmation: Confirmation, attempt: Attempt) {
         log::debug!(
             "the result of {:?} on {} is held for confirmation",
             self.table.id(index),
-            held.peer
+            confirmation.peer
         );
-        // A copy that this machine has already serves as the confirmation. All other copies are of no more use.
+        self.leases.count_attempt(index, attempt.number);
+        confirmation.ballot.results.push(attempt);
+        // A copy that this machine has already serves as the confirmation. All others are of no more use.
         for lease in self.leases.other_copies(index) {
-            let is_local = self
-                .leases
-                .get(lease)
-                .is_some_and(|other| self.executors.is_local(other.executor));
-            if is_local && held.here.is_none() {
-                held.here = Some(lease);
+            let executor = self.leases.get(lease).map(|copy| copy.executor);
+            let is_local = executor.is_some_and(|id| self.executors.is_local(id));
+            if is_local && confirmation.lease.is_none() {
+                confirmation.lease = Some(lease);
             } else {
                 self.withdraw(lease);
             }
         }
-        if held.here.is_none() {
-            self.confirmations.to_lease.push_back(index);
-        }
-        self.leases.count_attempt(index, leased.attempt);
-        self.confirmations.peer(&held.peer).pending += 1;
-        self.update_doubt(&held.peer);
-        self.confirmations.held.insert(index, held);
+        *self.trust.of(&confirmation.peer).open(confirmation.class) += 1;
+        confirmation.is_counted = true;
+        self.update_doubt(&confirmation.peer);
+        self.confirmations.open.insert(index, confirmation);
+        self.queue_confirmation(index);
     }
 
-    /// Lets a result that cannot be confirmed count as it is. Does nothing if no result of this test is held.
-    pub(super) fn release(&mut self, index: Index, effects: &mut Vec<Effect>) {
-        let Some(Held {
-            attempt,
-            peer,
-            here,
-            ..
-        }) = self.confirmations.held.remove(&index)
-        else {
-            return;
-        };
-        log::debug!(
-            "the result of {:?} on {peer} counts without confirmation",
-            self.table.id(index)
-        );
-        self.confirmations.peer(&peer).pending -= 1;
-        self.update_doubt(&peer);
-        if let Some(lease) = here {
-            self.withdraw(lease);
-        }
-        self.count_attempt(index, attempt, None, effects);
-    }
-
-    /// Lets all results that wait for a lease count as they are, if no executor of this machine is left to confirm
-    /// them.
-    pub(super) fn release_unconfirmable(&mut self, effects: &mut Vec<Effect>) {
-        if self.executors.has_local() {
-            return;
-        }
-        for index in std::mem::take(&mut self.confirmations.to_lease) {
-            self.release(index, effects);
-        }
-    }
-
-    /// Lets all results that are being confirmed count as they are, because the run stops.
-    pub(super) fn release_all(&mut self, effects: &mut Vec<Effect>) {
-        self.confirmations.to_lease.clear();
-        while let Some(&index) = self.confirmations.held.keys().next() {
-            self.release(index, effects);
-        }
-    }
-
-    /// Handles a result of a peer that was the same here.
-    fn agreed(&mut self, peer: &str) {
-        self.confirmations.peer(peer).same += 1;
-        self.update_doubt(peer);
-    }
-
-    /// Handles a result of a peer that was unexpected here too.
-    fn confirmed(&mut self, peer: &str, effects: &mut Vec<Effect>) {
-        self.agreed(peer);
-        self.confirmations.confirmed += 1;
-        // This may have been the last confirmation that the policy requires. If so, the results that wait count as they
-        // are.
-        for index in std::mem::take(&mut self.confirmations.to_lease) {
-            let held = self.confirmations.held.get(&index);
-            if held.is_some_and(|held| {
-                self.may_confirm(index, &held.peer, held.attempt.may_be_due_to_machine())
-            }) {
+    /// Puts a confirmation that has no lease into the queue that it belongs in.
+    pub(super) fn queue_confirmation(&mut self, index: Index) {
+        while let Some(confirmation) = self.confirmations.open.get(&index)
+            && confirmation.lease.is_none()
+        {
+            let may_take = |(id, _)| self.may_confirm(id, index);
+            if self.executors.iter().any(may_take) {
                 self.confirmations.to_lease.push_back(index);
-            } else {
-                self.release(index, effects);
+                return;
+            }
+            if confirmation.is_undisputed() {
+                self.confirmations.awaiting.push(index);
+                return;
+            }
+            if confirmation.rounds >= MAX_ROUNDS {
+                self.confirmations.undecided.push(index);
+                // Otherwise the peer would get no tests, and the run would never be left with nothing to do.
+                self.stop_counting(index);
+                return;
+            }
+            if let Some(confirmation) = self.confirmations.open.get_mut(&index) {
+                confirmation.rounds += 1;
             }
         }
     }
 
-    /// Handles an unexpected result of a peer that was as expected here.
-    fn refuted(&mut self, peer: &str, effects: &mut Vec<Effect>) {
-        let reliability = self.confirmations.peer(peer);
-        reliability.differences += 1;
-        let differences = reliability.differences;
-        self.update_doubt(peer);
-        if differences >= MAX_DIFFERENCES {
-            let why = format!(
-                "{differences} tests failed or were skipped there, but not on this machine"
-            );
-            self.quarantine(peer, &why, effects);
+    /// Whether this executor is one that may give the next result of a confirmation, now or when it has room.
+    fn may_confirm(&self, id: ExecutorId, index: Index) -> bool {
+        let (Some(confirmation), Some(executor)) =
+            (self.confirmations.open.get(&index), self.executors.get(id))
+        else {
+            return false;
+        };
+        if !self.can_run(id, executor, index) || confirmation.excluded.contains(&id) {
+            return false;
+        }
+        let Place::Peer(peer) = &executor.place else {
+            return true;
+        };
+        let results = confirmation.ballot.count_from(&executor.place);
+        if self.runs_locally(index) {
+            let is_reliable = self.trust.get(peer).is_some_and(TrackRecord::is_reliable);
+            is_reliable && confirmation.is_routine() && results == 0
+        } else {
+            results < confirmation.rounds
+        }
+    }
+
+    fn can_run(&self, id: ExecutorId, executor: &Executor, index: Index) -> bool {
+        executor.credit > 0
+            && executor.fits(self.table.constraint(index))
+            && !self.was_unable_to(id, index)
+            && !self.needs_isolation(id, index)
+    }
+
+    /// Leases the next confirmation to this executor. Returns whether there was one for it. If it `is_full`, only this machine
+    /// gets one, and only one that no peer could take: a peer in doubt may be waiting for it.
+    pub(super) fn confirm_next(&mut self, now: Instant, id: ExecutorId, is_full: bool) -> bool {
+        if is_full && !self.executors.is_local(id) {
+            return false;
+        }
+        let may_take = |&index: &Index| {
+            let confirmation = self.confirmations.open.get(&index);
+            !(is_full && confirmation.is_some_and(Confirmation::is_routine))
+                && self.may_confirm(id, index)
+                && self.is_allowed(id, index)
+        };
+        let queue = &self.confirmations.to_lease;
+        let next = queue.iter().take(MAX_SCANNED).position(may_take);
+        let Some(index) = next.and_then(|at| self.confirmations.to_lease.remove(at)) else {
+            return false;
+        };
+        if let Some(mut confirmation) = self.confirmations.open.remove(&index) {
+            let peer = confirmation.peer.clone();
+            confirmation.lease = Some(self.lease(now, id, index, Why::Confirmation { peer }));
+            self.confirmations.open.insert(index, confirmation);
+        }
+        true
+    }
+
+    /// Handles the lease of a confirmation that has ended without a result.
+    pub(super) fn confirm_elsewhere(&mut self, index: Index, not_on: ExecutorId) {
+        if let Some(confirmation) = self.confirmations.open.get_mut(&index) {
+            confirmation.lease = None;
+            confirmation.excluded.push(not_on);
+            self.queue_confirmation(index);
+        }
+    }
+
+    /// Takes a confirmation back from a peer on which it is late, if another machine may take it.
+    pub(super) fn move_late_confirmation(&mut self, now: Instant, lease: LeaseId) {
+        let Some(leased) = self.leases.get(lease) else {
+            return;
+        };
+        let &Leased {
+            index, executor, ..
+        } = leased;
+        let Some(confirmation) = self.confirmations.open.get(&index) else {
+            return;
+        };
+        // A test that is simply slow must not be moved again and again.
+        let took = confirmation.ballot.results.first().map(Attempt::duration);
+        let patience = took.unwrap_or_default().max(MAX_PROLONGATION)
+            * (3 << confirmation.excluded.len().min(16));
+        let is_other = |(id, other): (ExecutorId, &Executor)| {
+            id != executor && other.is_idle() && self.may_confirm(id, index)
+        };
+        if !self.executors.is_local(executor)
+            && now.saturating_duration_since(leased.since) > patience
+            && self.executors.iter().any(is_other)
+        {
+            self.withdraw(lease);
+            self.confirm_elsewhere(index, executor);
+        }
+    }
+
+    /// Looks at the results of a test after a new one has come, and lets one count if they are enough.
+    fn compare(&mut self, index: Index, effects: &mut Vec<Effect>) {
+        let Some(confirmation) = self.confirmations.open.get(&index) else {
+            return;
+        };
+        let ballot = &confirmation.ballot;
+        let [first, .., last] = &ballot.results[..] else {
+            return;
+        };
+        let last_position = ballot.results.len() - 1;
+        let class = Class::of(last);
+        if first.ending.changed().is_some() || last.ending.changed().is_some() {
+            // The attempts ran different files, which says nothing about the peer. If only the peer had the files that the
+            // run began with, its result counts.
+            let is_first_better = last.ran_with_changes() && !first.ran_with_changes();
+            let counts = if is_first_better { 0 } else { last_position };
+            self.count_result(index, counts, None, effects);
+        } else if last.place == Place::Local {
+            let counts = match (Class::of(first), class) {
+                // This machine lacks what the test needs, which says nothing about the peer.
+                (Class::Expected, Class::Skipped) => {
+                    return self.count_result(index, 0, None, effects);
+                }
+                (Class::Expected, Class::Expected)
+                    if confirmation.purpose != Purpose::TryBaseline =>
+                {
+                    self.confirmations.confirmed_here.insert(index);
+                    0
+                }
+                _ => last_position,
+            };
+            self.decide(index, counts, effects);
+        } else if let Some(counts) = self.agreed_by_peers(index, ballot) {
+            self.decide(index, counts, effects);
+        } else {
+            self.queue_confirmation(index);
+        }
+    }
+
+    /// Returns the position of the result on which enough peers agree.
+    fn agreed_by_peers(&self, index: Index, ballot: &Ballot) -> Option<usize> {
+        if self.runs_locally(index) {
+            // A reliable peer has stood in for this machine, which decides if they differ.
+            let class = Class::of(ballot.results.first()?);
+            return (ballot.places(class).len() == 2).then_some(0);
+        }
+        let executors = self.executors.iter();
+        let peers = executors.filter(|&(id, executor)| self.can_run(id, executor, index));
+        ballot.first(ballot.majority(peers.count())?)
+    }
+
+    /// Lets the result at this position count, and enters in the track record of each peer whether it was right.
+    fn decide(&mut self, index: Index, counts: usize, effects: &mut Vec<Effect>) {
+        let Some(confirmation) = self.confirmations.open.get(&index) else {
+            return;
+        };
+        let ballot = &confirmation.ballot;
+        let winner = &ballot.results[counts];
+        let class = Class::of(winner);
+        self.trust.confirmed_unexpected += u32::from(class == Class::Unexpected);
+        let mut refuted = None;
+        let mut overruled: Vec<(String, Option<&'static str>)> = Vec::new();
+        for result in &ballot.results {
+            let Place::Peer(peer) = &result.place else {
+                continue;
+            };
+            if Class::of(result) == class {
+                self.trust.of(peer).count_confirmed(result);
+                continue;
+            }
+            if Class::of(result) == Class::Expected {
+                effects.extend(overruled_notice(result, winner));
+            } else if winner.as_expected() && refuted.is_none() {
+                refuted = Some(Box::new(result.clone()));
+            }
+            // If a peer has both results, the test is flaky.
+            let is_known = overruled.iter().any(|(known, _)| known == peer);
+            if !ballot.has(&result.place, class) && !is_known {
+                overruled.push((peer.clone(), result.denial()));
+            }
+        }
+        self.count_result(index, counts, refuted, effects);
+        for (peer, denial) in overruled {
+            match denial {
+                Some(error) => self.excuse(&peer, error, effects),
+                None => self.overrule(&peer, effects),
+            }
+        }
+    }
+
+    /// Ends a confirmation, and lets its result at this position count.
+    fn count_result(
+        &mut self,
+        index: Index,
+        position: usize,
+        refuted: Option<Box<Attempt>>,
+        effects: &mut Vec<Effect>,
+    ) {
+        if let Some(mut confirmation) = self.close_confirmation(index) {
+            let attempt = confirmation.ballot.results.swap_remove(position);
+            self.count_attempt(index, attempt, refuted, effects);
+        }
+    }
+
+    /// Takes out a confirmation, and withdraws its lease. The caller takes it out of its queue.
+    pub(super) fn close_confirmation(&mut self, index: Index) -> Option<Confirmation> {
+        self.stop_counting(index);
+        let confirmation = self.confirmations.open.remove(&index)?;
+        if let Some(lease) = confirmation.lease {
+            self.withdraw(lease);
+        }
+        Some(confirmation)
+    }
+
+    fn stop_counting(&mut self, index: Index) {
+        if let Some(confirmation) = self.confirmations.open.get_mut(&index)
+            && std::mem::take(&mut confirmation.is_counted)
+        {
+            let peer = confirmation.peer.clone();
+            *self.trust.of(&peer).open(confirmation.class) -= 1;
+            self.update_doubt(&peer);
+        }
+    }
+
+    /// Lets an undisputed result count as it is.
+    fn release(&mut self, index: Index, effects: &mut Vec<Effect>) {
+        let Some(Confirmation { ballot, .. }) = self.confirmations.open.get(&index) else {
+            return;
+        };
+        if let Some(position) = ballot.common_class().and_then(|class| ballot.first(class)) {
+            log::debug!("{:?} counts without confirmation", self.table.id(index));
+            self.count_result(index, position, None, effects);
+        }
+    }
+
+    /// Deals with the confirmations that no executor may take. Call it after each input.
+    pub(super) fn settle_confirmations(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        if self.confirmations.has_failed_audit {
+            self.stop(now, None, false, effects);
+        }
+        if self.ending.has_begun() {
+            return;
+        }
+        if std::mem::take(&mut self.confirmations.is_stale) {
+            let queues = &mut self.confirmations;
+            let mut queued: Vec<Index> = queues.to_lease.drain(..).collect();
+            queued.append(&mut queues.awaiting);
+            queued.append(&mut queues.undecided);
+            for index in queued {
+                self.queue_confirmation(index);
+            }
+        }
+        if self.confirmations.is_empty() || self.absences.is_any_joining(now) {
+            return;
+        }
+        for index in std::mem::take(&mut self.confirmations.awaiting) {
+            self.confirmations.any_released = true;
+            self.release(index, effects);
+        }
+        let is_busy = !self.all_found
+            || self.table.waiting() > 0
+            || self.leases.live() > 0
+            || self.confirmations.waiting() > 0;
+        // Without any executor, the run waits for a peer to come back.
+        if is_busy || self.executors.working().next().is_none() {
+            return;
+        }
+        for index in std::mem::take(&mut self.confirmations.undecided) {
+            match self.confirmations.open.get(&index) {
+                Some(confirmation) if confirmation.purpose == Purpose::Audit => {
+                    self.stop(now, None, false, effects);
+                }
+                Some(confirmation) => {
+                    effects.push(self.given_up(index, confirmation.ballot.describe_conflict()));
+                    self.close_confirmation(index);
+                }
+                None => {}
+            }
+        }
+    }
+
+    /// Ends all confirmations but audits, because the run stops. A result counts as it is unless anything speaks against it.
+    pub(super) fn release_all(&mut self, effects: &mut Vec<Effect>) {
+        self.confirmations.to_lease.clear();
+        for index in Vec::from_iter(self.confirmations.open.keys().copied()) {
+            let Some(confirmation) = self.confirmations.open.get(&index) else {
+                continue;
+            };
+            let record = self.trust.get(&confirmation.peer);
+            let was_overruled = record.is_some_and(|record| record.differences > 0);
+            if confirmation.is_undisputed() && !was_overruled {
+                self.release(index, effects);
+            } else if confirmation.purpose != Purpose::Audit {
+                self.close_confirmation(index);
+            }
         }
     }
 
     /// Handles a test that failed only on a peer, with an error that confinement causes. The peer stays in the run.
     fn excuse(&mut self, peer: &str, error: &str, effects: &mut Vec<Effect>) {
-        let reliability = self.confirmations.peer(peer);
-        if !reliability.confines {
-            reliability.confines = true;
+        if !std::mem::replace(&mut self.trust.of(peer).confines, true) {
             effects.push(Effect::notice(format!(
                 "a test got {error} on {peer} only: {PEERS_CONFINE}"
             )));
         }
-        self.update_doubt(peer);
     }
 
-    /// A peer with too many unconfirmed results gets no leases, unless as many of its results were right before.
-    fn update_doubt(&mut self, peer: &str) {
-        let PeerReliability { pending, same, .. } = *self.confirmations.peer(peer);
-        self.executors
-            .set_in_doubt(peer, pending >= MAX_PENDING && same < MAX_PENDING);
+    pub(super) fn update_doubt(&mut self, peer: &str) {
+        let is_in_doubt = self.trust.of(peer).is_in_doubt();
+        self.executors.set_in_doubt(peer, is_in_doubt);
     }
 }
 
-/// An unexpected result of a peer that is being confirmed.
-pub(super) struct Held {
-    attempt: Attempt,
-    peer: String,
-    /// The error in its output that the peer's confinement may have caused.
-    denial: Option<&'static str>,
-    /// The lease that confirms it, once there is one.
-    here: Option<LeaseId>,
-}
-
-/// The results of confirmations for one peer.
-#[derive(Default)]
-struct PeerReliability {
-    /// Number of the peer's unexpected results that are being confirmed.
-    pending: usize,
-    /// Number of the peer's results that were unexpected here, too.
-    same: usize,
-    /// Number of the peer's unexpected results that were as expected here.
-    differences: u32,
-    /// Whether a test has failed there only, after it was denied something.
-    confines: bool,
-}
-
-/// All results that are being confirmed.
-#[derive(Default)]
-pub(super) struct Confirmations {
-    policy: ConfirmFailures,
-    pub(super) held: BTreeMap<Index, Held>,
-    /// The tests in `held` without a lease, in the order in which they failed.
-    to_lease: VecDeque<Index>,
-    /// Number of results, of all peers, that were unexpected here, too.
-    confirmed: u32,
-    peers: BTreeMap<String, PeerReliability>,
-}
-
-impl Confirmations {
-    pub(super) fn new(policy: ConfirmFailures) -> Self {
-        Self {
-            policy,
-            ..Self::default()
-        }
-    }
-
-    /// Whether the policy requires the next unexpected result of this peer to be confirmed. A peer that was found to
-    /// differ is checked even after enough results of others were right, and so is a result that `is_suspect`: a skip, which
-    /// would leave the run green, or the failure of a test that was denied something.
-    fn wants(&self, peer: &str, is_suspect: bool) -> bool {
-        let differs = self
-            .peers
-            .get(peer)
-            .is_some_and(|peer| peer.differences > 0);
-        self.policy.one_more(self.confirmed)
-            || ((differs || is_suspect) && self.policy != ConfirmFailures::Off)
-    }
-
-    pub(super) fn has(&self, index: Index) -> bool {
-        self.held.contains_key(&index)
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        self.held.is_empty()
-    }
-
-    /// Whether any result waits for a lease on this machine.
-    pub(super) fn any_to_lease(&self) -> bool {
-        !self.to_lease.is_empty()
-    }
-
-    fn peer(&mut self, peer: &str) -> &mut PeerReliability {
-        self.peers.entry(peer.to_owned()).or_default()
-    }
+/// Tells the user that a test ended as expected on a peer, and not where it counts.
+fn overruled_notice(overruled: &Attempt, winner: &Attempt) -> Option<Effect> {
+    Some(Effect::notice(format!(
+        "{} ended as expected on {}, but not on {}",
+        overruled.ending.case()?.name,
+        overruled.place,
+        winner.place
+    )))
 }

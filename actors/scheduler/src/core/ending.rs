@@ -62,6 +62,7 @@ impl SchedulerCore {
     /// Ends a run whose remaining tests no executor can run.
     pub(super) fn break_off(&mut self, now: Instant, reason: String, effects: &mut Vec<Effect>) {
         self.ending.begin(now, false);
+        self.release_all(effects);
         effects.push(Effect::event(EventKind::Stopping(StopReason::Broken)));
         effects.push(Effect::Stuck { reason });
     }
@@ -90,6 +91,11 @@ impl SchedulerCore {
         };
         if ended {
             self.over = true;
+            self.report_open_audits(effects);
+            if self.confirmations.none_was_possible() {
+                let text = "nothing was cross-checked: no second machine could run the tests";
+                effects.push(Effect::notice(text.into()));
+            }
             let not_run = self.table.without_verdict();
             effects.push(Effect::Tell(AggregatorMsg::Over {
                 not_run,

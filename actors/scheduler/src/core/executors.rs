@@ -250,9 +250,14 @@ impl Executor {
         !self.suspected && !self.in_doubt && self.credit > 0
     }
 
-    /// Whether the executor may get leases now.
+    /// Whether the executor may get a confirmation now.
+    pub(super) fn has_room(&self) -> bool {
+        !self.suspected && !self.isolated && self.leased < self.credit
+    }
+
+    /// Whether the executor may get any lease now.
     pub(super) fn has_credit(&self) -> bool {
-        self.is_usable() && !self.isolated && self.leased < self.credit
+        self.has_room() && !self.in_doubt
     }
 
     /// Whether the executor may get a test with this constraint now, besides what is leased. A lease counts until it is answered, as

@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use flotilla_execution::executor::{Death, ExecutorId};
-use flotilla_messages::port::work::DRAINED;
 use flotilla_messages::{EventKind, InfraError, PeerNews, PeerPart, Place, Why};
 
 use super::SchedulerCore;
@@ -19,10 +18,22 @@ use super::leases::Leased;
 use super::table::Index;
 use crate::aggregator::AggregatorMsg;
 
+/// How an executor has left the run. The texts are for display.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Loss<'a> {
+    /// In order, after its last test.
+    Drained,
+    /// A test that was running may be the cause.
+    Death(Death, &'a str),
+    /// Its tests are not the cause.
+    Other(&'a str),
+}
+
 impl SchedulerCore {
     /// Removes an executor. Returns it, and its live leases as [`Leases::lost`](super::Leases::lost) does.
     fn remove(&mut self, executor: ExecutorId) -> Option<(Executor, Vec<(Leased, bool)>)> {
         self.outbox.forget(executor);
+        self.confirmations.executors_changed();
         Some((self.executors.remove(executor)?, self.leases.lost(executor)))
     }
 
@@ -50,7 +61,9 @@ impl SchedulerCore {
                 continue;
             };
             for (leased, was_last) in had.into_iter().rev() {
-                if self.reruns.has(leased.index) {
+                if self.confirmations.has(leased.index) {
+                    self.confirm_elsewhere(leased.index, executor);
+                } else if self.reruns.has(leased.index) {
                     self.end_reruns_of(leased.index, effects);
                 } else if was_last && !self.ending.has_begun() {
                     self.requeue(
@@ -84,15 +97,19 @@ impl SchedulerCore {
         }
     }
 
-    /// Gives the tests of an executor to others. Without a `death`, the loss says nothing about them.
+    /// Gives the tests of an executor to others.
     pub(super) fn lost(
         &mut self,
         now: Instant,
         executor: ExecutorId,
-        death: Option<Death>,
-        reason: &str,
+        loss: Loss<'_>,
         effects: &mut Vec<Effect>,
     ) {
+        let (death, reason) = match loss {
+            Loss::Drained => (None, "it has drained"),
+            Loss::Death(death, reason) => (Some(death), reason),
+            Loss::Other(reason) => (None, reason),
+        };
         let Some((gone, had)) = self.remove(executor) else {
             return;
         };
@@ -129,12 +146,8 @@ impl SchedulerCore {
                     runs_on,
                 }));
             }
-            if self.table.is_done(index) {
-                // A result released in this loop was one failure too many, and so ended all reruns, including this
-                // test's.
-            } else if self.confirmations.has(index) {
-                // The confirmation is lost, so the peer's result counts.
-                self.release(index, effects);
+            if self.confirmations.has(index) {
+                self.confirm_elsewhere(index, executor);
             } else if self.reruns.has(index)
                 && death.is_some()
                 && self.strikes.exhausted(index).is_some()
@@ -156,7 +169,6 @@ impl SchedulerCore {
                 self.requeue(&leased, why);
             }
         }
-        self.release_unconfirmable(effects);
         if self.executors.is_empty() && !self.reruns.is_empty() {
             effects.push(Effect::notice(format!("no more reruns: {reason}")));
             self.end_reruns(effects);
@@ -164,7 +176,7 @@ impl SchedulerCore {
         if let Place::Peer(peer) = &gone.place
             && !self.ending.has_begun()
         {
-            effects.push(loss_notice(peer, reason, moved));
+            effects.push(loss_notice(peer, loss, reason, moved));
         }
         self.last_lost = Some(reason.to_owned());
     }
@@ -224,8 +236,8 @@ impl SchedulerCore {
 }
 
 /// Tells the user that a peer is gone, and how many of its tests will run elsewhere.
-fn loss_notice(peer: &str, reason: &str, moved: usize) -> Effect {
-    let what = if reason == DRAINED {
+fn loss_notice(peer: &str, loss: Loss<'_>, reason: &str, moved: usize) -> Effect {
+    let what = if matches!(loss, Loss::Drained) {
         format!("{peer} has left")
     } else {
         format!("lost {peer}")

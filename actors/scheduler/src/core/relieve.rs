@@ -61,6 +61,11 @@ impl SchedulerCore {
         self.take_over(now, last_sent, &idle);
         if look_for_late {
             self.copy_late(now, last_sent, &idle);
+            let live = self.leases.live_until(last_sent);
+            let confirming = live.filter(|(_, leased)| self.confirmations.has(leased.index));
+            for lease in Vec::from_iter(confirming.map(|(lease, _)| lease)) {
+                self.move_late_confirmation(now, lease);
+            }
         }
     }
 

@@ -273,6 +273,12 @@ impl RerunQueue {
         self.to_run.len()
     }
 
+    /// Whether this attempt would be followed by a rerun if it were unexpected and the first.
+    pub(super) fn applies_to(&self, attempt: &Attempt) -> bool {
+        let count = self.policy.count.or(attempt.retries());
+        count.unwrap_or_default() > 0 && self.at_first < self.policy.max_tests
+    }
+
     /// Decides whether a test gets another attempt. `own`: the test's own number of reruns. Call this once for each
     /// unexpected attempt, since it counts them.
     fn admit(&mut self, index: Index, own: Option<u32>) -> NextAttempt {
@@ -389,12 +395,7 @@ impl RerunQueue {
     }
 
     fn took(&self, index: Index) -> Duration {
-        match self.last_attempt(index) {
-            Some(Attempt {
-                ending: LeaseResult::Judged(judged),
-                ..
-            }) => judged.run.output.duration,
-            _ => Duration::ZERO,
-        }
+        let last = self.last_attempt(index);
+        last.map(Attempt::duration).unwrap_or_default()
     }
 }

@@ -25,6 +25,8 @@ use super::table::Index;
 const MAX_UNABLE: u32 = 3;
 /// With more waiting tests that cannot be sent, peers cost more than they help: each is offered all of them.
 const MAX_UNSENT: usize = 1000;
+/// How long results are held for a peer that is joining. It may have vanished.
+const MAX_JOINING: Duration = Duration::from_secs(30);
 
 impl SchedulerCore {
     /// Handles a test that an executor cannot run. If this machine cannot run it, it stays without a verdict, as it
@@ -252,6 +254,8 @@ impl Refusals {
 pub struct Candidates {
     /// The number of these peers, including those that have joined. So it is still right when the scheduler learns of a loss.
     pub peers: usize,
+    /// Whether some of them are getting ready for their first test.
+    pub joining: bool,
     /// Whether some of them have not been dialled yet.
     pub reserve: bool,
     /// How long one that is away is waited for (`--infra-wait`).
@@ -262,6 +266,7 @@ impl Candidates {
     /// The state before the peers have been looked for: any may come.
     pub const UNKNOWN: Self = Self {
         peers: 0,
+        joining: false,
         reserve: true,
         wait: Duration::ZERO,
     };
@@ -289,12 +294,19 @@ impl Absences {
         self.since = Some(now);
     }
 
+    /// Whether a peer is about to join, so that it is worth holding a result for it to confirm.
+    pub(super) fn is_any_joining(&self, now: Instant) -> bool {
+        let is_recent = |since| now.saturating_duration_since(since) < MAX_JOINING;
+        self.candidates.joining && self.since.is_some_and(is_recent)
+    }
+
     /// Whether a peer besides the `present` ones may still come.
     fn is_any_awaited(&self, now: Instant, present: usize) -> bool {
         let Candidates {
             peers,
             reserve,
             wait,
+            ..
         } = self.candidates;
         reserve
             || (present < peers

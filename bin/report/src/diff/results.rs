@@ -257,6 +257,7 @@ impl Results {
             note(event);
             watcher(event);
         })?;
+        reader.check_valid()?;
         results.skipped.extend(
             reader
                 .cases()

@@ -33,6 +33,8 @@ struct DeliveryState {
     held: Vec<HeldReport>,
     /// The files that were replaced.
     written: Vec<PathBuf>,
+    /// Whether the results are invalid, so that no report may present them.
+    is_withheld: bool,
 }
 
 /// What takes a report only once.
@@ -84,6 +86,14 @@ impl Delivery {
         if !lost.contains(&omission) {
             lost.push(omission);
         }
+    }
+
+    pub(super) fn withhold(&self) {
+        self.state().is_withheld = true;
+    }
+
+    pub(super) fn is_withheld(&self) -> bool {
+        self.state().is_withheld
     }
 
     pub(super) fn lost(&self) -> Vec<Omission> {

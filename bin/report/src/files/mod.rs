@@ -236,6 +236,12 @@ impl ReportFiles {
         self.delivery.written()
     }
 
+    /// Keeps all reports that are written at the run's end from being written. Their files are removed instead, so that those
+    /// of an earlier run are not taken for them.
+    pub fn withhold(&self) {
+        self.delivery.withhold();
+    }
+
     /// Records that a report is lost, for a reason that its file cannot know.
     pub fn lose(&self, error: &ReportError) {
         self.delivery.lose(error);
@@ -508,6 +514,10 @@ impl ReportFile {
 
     fn write_with(&self, bytes: &[u8], access: Access) -> Result<(), ReportError> {
         if self.is_lost() {
+            return Ok(());
+        }
+        if self.delivery.is_withheld() {
+            self.discard_old();
             return Ok(());
         }
         let destination = match &self.target {

@@ -197,6 +197,7 @@ fn next_of_whole(reader: &mut RunReader) -> Result<Option<EventLine>, RecordErro
 /// Fails unless a log that was read to its end has the end of its run.
 fn check_whole(reader: &mut RunReader) -> Result<(), RecordError> {
     reader.check_ended()?;
+    reader.check_valid()?;
     if reader.state() == RunState::Cut {
         return Err(RecordError::Merge(format!(
             "{} was killed, or its log is truncated",

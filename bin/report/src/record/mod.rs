@@ -55,6 +55,9 @@ pub enum RecordError {
     /// The run of this name has not ended.
     #[error("{0} is still running: 'runner runs replay --follow' waits for it to finish")]
     Running(String),
+    /// The run of this name has verdicts from a machine that gave wrong results.
+    #[error("the results of {0} are not valid: one of its machines gave wrong results")]
+    WrongResults(String),
     /// Logs are not parts of one run, for this reason.
     #[error("cannot merge: {0}")]
     Merge(String),

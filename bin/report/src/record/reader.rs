@@ -235,6 +235,17 @@ impl RunReader {
         }
     }
 
+    /// To be called when there is no further event, by those who rely on the verdicts.
+    ///
+    /// # Errors
+    /// A machine has given the run wrong results.
+    pub fn check_valid(&self) -> Result<(), RecordError> {
+        if self.brief().summary.stopped == Some(flotilla_messages::StopReason::WrongResults) {
+            return Err(RecordError::WrongResults(self.name()));
+        }
+        Ok(())
+    }
+
     /// The state of a run that goes on, at the time `at`.
     pub fn status(&self, at: SystemTime) -> RunStatus {
         let instant = self.latest.instant + at.duration_since(self.latest.at).unwrap_or_default();

@@ -118,6 +118,7 @@ pub fn stop_announcement(reason: StopReason) -> &'static str {
         StopReason::EngineChanged => {
             "The engine has changed: stopping tests (changing-inputs = \"allow\" in runner.toml goes on)."
         }
+        StopReason::WrongResults => "The results are not valid, so no report is written.",
         StopReason::NothingToRerun => "No tests to rerun.",
         StopReason::Broken | StopReason::Infrastructure | StopReason::CouldNotStart { .. } => {
             "The run cannot continue: stopping tests."

@@ -9,6 +9,7 @@
 //! - [`survey`] asks the machines of a request whether they can be used, for `runner peers`.
 
 mod executors;
+mod fingerprint;
 mod foreign;
 mod network;
 mod outside_files;

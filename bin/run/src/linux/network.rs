@@ -32,6 +32,7 @@ use flotilla_suites::{Bound, Inputs, Outside, Products, RESERVED};
 use tokio::task::JoinHandle;
 
 use super::executors::{Executors, ExecutorsError, credentials};
+use super::fingerprint::fingerprints;
 use super::foreign::{ForeignBuild, foreign_builds};
 use super::outside_files::{OutsideFileError, home_with_key, outside_files};
 use crate::request::{CacheMode, Machines, Request};
@@ -82,18 +83,38 @@ pub struct NoPeers {
     pub is_expected: bool,
 }
 
-impl NoPeers {
-    fn new(reason: PeersError, is_expected: bool) -> Self {
-        Self {
+/// How much the user counts on peers with daemons.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Reliance {
+    /// They are used if they are there.
+    Optional,
+    /// As `Optional`, but the user has named a home, which must have an identity.
+    OnHome,
+    /// `--network` is set, or some tests can run nowhere else.
+    Required,
+    /// `--peer` names them.
+    Named,
+}
+
+impl Reliance {
+    fn is_asked_for(self) -> bool {
+        matches!(self, Self::Required | Self::Named)
+    }
+
+    /// Turns an error into the reason why no peers are used, which is no surprise if peers are just not set up.
+    fn no_peers(self, reason: PeersError) -> NoPeers {
+        let is_expected = match reason {
+            PeersError::Off => true,
+            PeersError::NoIdentity(_) => self == Self::Optional,
+            PeersError::NoHome
+            | PeersError::NoneUsable(_)
+            | PeersError::Connect(ConnectError::Nobody { .. }) => !self.is_asked_for(),
+            _ => false,
+        };
+        NoPeers {
             reason: Box::new(reason),
             is_expected,
         }
-    }
-}
-
-impl From<PeersError> for NoPeers {
-    fn from(reason: PeersError) -> Self {
-        Self::new(reason, false)
     }
 }
 
@@ -119,8 +140,6 @@ pub enum NoExecutors {
 enum PeersError {
     #[error("--no-network is set, or implied by another option")]
     Off,
-    #[error("on this system, peers are used only with --network")]
-    OffByDefault,
     #[error("expected files are updated from the output on this machine")]
     WritesExpected,
     #[error("no home directory found")]
@@ -260,9 +279,10 @@ impl Network {
 
     /// Looks for peers, and claims slots from the local daemon.
     pub(super) async fn find(&mut self, needs: &NetworkNeeds<'_>) {
-        match self.find_peers(needs).await {
+        let reliance = self.reliance(needs);
+        match self.find_peers(needs, reliance).await {
             Ok(_) if needs.request.outputs.updates_expected => {
-                self.why_not = Some(PeersError::WritesExpected.into());
+                self.why_not = Some(reliance.no_peers(PeersError::WritesExpected));
             }
             Ok(peers) => self.peers = Some(peers),
             Err(why) => self.why_not = Some(why),
@@ -322,105 +342,79 @@ impl Network {
         let _ = tokio::time::timeout(DAEMON_TIMEOUT, closed).await;
     }
 
-    async fn find_peers(&mut self, needs: &NetworkNeeds<'_>) -> Result<PeersOptions, NoPeers> {
+    fn reliance(&self, needs: &NetworkNeeds<'_>) -> Reliance {
         let machines = &needs.request.machines;
-        if machines.no_network {
-            return Err(NoPeers::new(PeersError::Off, true));
+        if !machines.peer.is_empty() {
+            Reliance::Named
+        } else if machines.network || (self.is_needed(needs) && self.executors.is_empty()) {
+            Reliance::Required
+        } else if machines.home.is_some() {
+            Reliance::OnHome
+        } else {
+            Reliance::Optional
         }
-        let has_others = !self.executors.is_empty();
-        let (found, is_expected) = match self.find_daemons(needs, has_others).await {
-            Ok(found) => found,
-            Err(why) if has_others => {
-                self.why_no_daemons = Some(why);
-                let cache = needs
-                    .request
-                    .environment
-                    .cache_directory
-                    .clone()
-                    .unwrap_or_else(|| needs.request.subject.root.join(".flotilla"))
-                    .join("inputs");
-                let identity = Arc::new(Identity::anonymous());
-                (
-                    Found {
-                        targets: Vec::new(),
-                        trusted: Vec::new(),
-                        others_join: false,
-                        identity,
-                        cache,
-                    },
-                    false,
-                )
-            }
-            Err(why) => return Err(why),
-        };
-        self.options(needs, found)
-            .map_err(|why| NoPeers::new(why, is_expected && !has_others))
     }
 
-    /// Finds the peers that have daemons. Also returns whether the user does not count on them.
+    async fn find_peers(
+        &mut self,
+        needs: &NetworkNeeds<'_>,
+        reliance: Reliance,
+    ) -> Result<PeersOptions, NoPeers> {
+        if needs.request.machines.no_network {
+            return Err(reliance.no_peers(PeersError::Off));
+        }
+        let found = match self.find_daemons(needs, reliance).await {
+            Ok(found) => found,
+            Err(error) if self.executors.is_empty() => return Err(reliance.no_peers(error)),
+            Err(error) => {
+                self.why_no_daemons = Some(reliance.no_peers(error));
+                Found::none(needs.request)
+            }
+        };
+        let is_missed =
+            reliance.is_asked_for() || !found.targets.is_empty() || !self.executors.is_empty();
+        self.options(needs, found).map_err(|reason| NoPeers {
+            reason: Box::new(reason),
+            is_expected: !is_missed,
+        })
+    }
+
+    /// Finds the peers that have daemons and can be used.
     async fn find_daemons(
         &mut self,
         needs: &NetworkNeeds<'_>,
-        has_others: bool,
-    ) -> Result<(Found, bool), NoPeers> {
+        reliance: Reliance,
+    ) -> Result<Found, PeersError> {
         let machines = &needs.request.machines;
-        let asked_for =
-            machines.network || !machines.peer.is_empty() || self.is_needed(needs) && !has_others;
-        let named = needs.request.machines.home.is_some();
-        let Some(home) = Home::find(needs.request.machines.home.clone()) else {
-            return Err(NoPeers::new(PeersError::NoHome, !asked_for));
-        };
+        let home = &Home::find(machines.home.clone()).ok_or(PeersError::NoHome)?;
         if !home.key_file().exists() {
-            // Without an identity there are no peers. An error only if the user asked for peers or named a home.
-            let error = PeersError::NoIdentity(home.path().into());
-            return Err(NoPeers::new(error, !asked_for && !named));
+            return Err(PeersError::NoIdentity(home.path().into()));
         }
-        let identity = Arc::new(home.identity().map_err(PeersError::from)?);
-        let found = self.usable_peers(needs, &home, identity, asked_for).await?;
-        if !asked_for && !cfg!(target_os = "linux") {
-            return Err(NoPeers::new(PeersError::OffByDefault, true));
-        }
-        let is_expected = found.targets.is_empty() && !asked_for;
-        Ok((found, is_expected))
-    }
-
-    /// Finds out which peers can be used.
-    async fn usable_peers(
-        &mut self,
-        needs: &NetworkNeeds<'_>,
-        home: &Home,
-        identity: Arc<Identity>,
-        asked_for: bool,
-    ) -> Result<Found, NoPeers> {
-        let named = &needs.request.machines.peer;
-        let is_needed = named.is_empty()
-            && (asked_for || needs.request.machines.network_min_seconds == Some(0));
-        let patience = if is_needed {
-            NEEDED_DAEMON_TIMEOUT
-        } else {
-            DAEMON_TIMEOUT
+        let identity = Arc::new(home.identity()?);
+        let patience = match reliance {
+            Reliance::Named => DAEMON_TIMEOUT,
+            Reliance::Required => NEEDED_DAEMON_TIMEOUT,
+            _ if machines.network_min_seconds == Some(0) => NEEDED_DAEMON_TIMEOUT,
+            Reliance::Optional | Reliance::OnHome => DAEMON_TIMEOUT,
         };
         let asked = self
             .ask_daemon(home, &identity, needs.slots, patience)
             .await;
         let cache = home.path().join("data/inputs");
-        if !named.is_empty() {
+        if reliance == Reliance::Named {
             // Named peers need no daemon. But other machines may run tests through it, so slots are claimed.
             if let Err(reason) = asked {
                 log::info!("no slots claimed: {reason}");
             }
             return Ok(Found {
-                targets: self.named_peers(named).await?,
+                targets: self.named_peers(&machines.peer).await?,
                 trusted: trusted(home)?,
                 others_join: false,
                 identity,
                 cache,
             });
         }
-        let peers = asked.map_err(|error| {
-            let is_not_running = matches!(error, PeersError::Connect(ConnectError::Nobody { .. }));
-            NoPeers::new(error, is_not_running && !asked_for)
-        })?;
+        let peers = asked?;
         let names = PeerNames::new(&peers);
         self.unusable = obstacles(&peers, &names);
         let targets: Vec<Target> = in_dialling_order(&peers)
@@ -438,10 +432,10 @@ impl Network {
         // A trusted peer that is away now may be back soon.
         let others_join = !self.is_needed(needs) && peers.iter().any(|peer| !peer.chain.is_empty());
         if targets.is_empty() && !others_join {
-            return Err(NoPeers::new(PeersError::NoneUsable(reasons), !asked_for));
+            return Err(PeersError::NoneUsable(reasons));
         }
         // Nobody expects help from peers that are switched off.
-        if targets.is_empty() && (asked_for || !reasons.is_empty()) {
+        if targets.is_empty() && (reliance.is_asked_for() || !reasons.is_empty()) {
             notice!(
                 "runner: no usable peers yet{reasons}; peers join the run as soon as they are usable"
             );
@@ -588,6 +582,21 @@ struct Found {
     identity: Arc<Identity>,
     /// The file that keeps the digests of inputs.
     cache: PathBuf,
+}
+
+impl Found {
+    /// Returns what a run has that uses only workers or a gateway.
+    fn none(request: &Request) -> Self {
+        let cache = request.environment.cache_directory.clone();
+        let cache = cache.unwrap_or_else(|| request.subject.root.join(".flotilla"));
+        Self {
+            targets: Vec::new(),
+            trusted: Vec::new(),
+            others_join: false,
+            identity: Arc::new(Identity::anonymous()),
+            cache: cache.join("inputs"),
+        }
+    }
 }
 
 /// Peers in the order in which they are dialled: the least busy first; of equally busy ones, the fastest. A spare
@@ -752,6 +761,7 @@ fn engine(
         versions: survey.versions,
         level: survey.level,
         probes: inputs.probes.clone(),
+        fingerprints: fingerprints(request, inputs),
         libraries: if libraries.is_empty() {
             Vec::new()
         } else {

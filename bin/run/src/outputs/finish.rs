@@ -46,6 +46,10 @@ pub(super) async fn finish(
     last: Event,
     end: RunEnd,
 ) -> Finished {
+    if end.is_invalid() {
+        files.withhold();
+        relay.remove(Stage::Update);
+    }
     let mut closing = Closing {
         relay,
         files,

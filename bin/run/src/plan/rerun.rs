@@ -205,6 +205,7 @@ pub fn failed_in(mut reader: RunReader) -> Result<LastRun, PlanError> {
         }
     }
     reader.check_ended()?;
+    reader.check_valid()?;
     let unfinished = under_way
         .into_iter()
         .map(|test| cases.name(test))

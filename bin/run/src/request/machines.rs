@@ -55,6 +55,11 @@ option_group! {
         #[arg(skip)]
         pub peer_timeout: Option<u32> [key_only],
 
+        /// The arguments with which an engine that is a script prints its version. A machine on which it prints
+        /// something else is not used; an empty list turns the check off [default: --version].
+        #[arg(skip)]
+        pub fingerprint_args: Option<Vec<String>> [key_only],
+
         /// If peers repeatedly go down while they run a test, try that test alone on a peer up to N times. After that,
         /// it is reported as an infrastructure error [default: 3].
         #[arg(skip)]

@@ -151,7 +151,7 @@ impl<'a> Tester<'a> {
         };
         let record = flotilla_run::run(&request, self.context);
         self.check_signal()?;
-        if record.reports.is_empty() || record.error.is_some() {
+        if record.reports.is_empty() || record.error.is_some() || record.end.is_invalid() {
             return Ok(TestRound::Untestable(record.conclusion().gaps.join("; ")));
         }
         let mut samples = Samples::new();

@@ -3,6 +3,8 @@
 mod options;
 #[cfg(target_os = "linux")]
 mod serve;
+#[cfg(target_os = "linux")]
+mod settings;
 
 use clap::{Command, CommandFactory};
 

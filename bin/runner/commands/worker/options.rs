@@ -8,7 +8,8 @@ use clap::Parser;
 /// Runs tests for another runner
 ///
 /// With --join, it connects to a runner that was started with --listen. It needs only that connection and the secret:
-/// no daemon, no pairing, no checkout. It comes back after a lost connection, and ends with 0 when the run is over.
+/// no daemon, no pairing, no checkout. It comes back after a lost connection, and ends with 0 when the run is over,
+/// or with 5 if it cannot run the tests.
 ///
 /// Without --join, it works over standard input and output for the runner that started it. --ssh and --slurm start it
 /// for you. For --launch, write a command that ends in 'runner worker', such as 'docker exec -i NAME runner worker'.
@@ -23,9 +24,16 @@ pub struct WorkerCommand {
     #[arg(short, long, value_name = "N")]
     pub jobs: Option<u16>,
 
-    /// Directory that keeps the inputs for the next run [default: ~/.cache/flotilla/worker/HOSTNAME].
+    /// Directory that keeps the inputs for the next run [default: ~/.cache/flotilla/worker/HOSTNAME; for root without
+    /// confinement, /var/cache/flotilla/worker/HOSTNAME].
     #[arg(long, value_name = "DIR")]
     pub store: Option<PathBuf>,
+
+    /// Change a setting of peerd's section 'work', such as work.confine=full. Can be repeated. Variables such as
+    /// FLOTILLA_WORK__CONFINE work too. By default, tests are confined fully where that is possible, and otherwise not
+    /// at all.
+    #[arg(long, value_name = "work.KEY=VALUE")]
+    pub set: Vec<String>,
 
     /// Wait for one runner at this unix socket instead. It connects with --launch unix:PATH.
     #[arg(long, value_name = "PATH")]

@@ -1,22 +1,22 @@
 //! Serves one runner until it ends, or a signal comes.
 
 use std::io::{self, IsTerminal, Write};
+use std::num::NonZeroU16;
 use std::time::Duration;
 
 use actix_rt::signal::unix::{SignalKind, signal};
 use clap::ArgMatches;
-use flotilla_daemon::work::WorkSettings;
-use flotilla_daemon::{Joining, RunnerAt, WorkerError, serve_runner};
+use flotilla_daemon::{Joining, RunnerAt, StoreAt, WorkerError, serve_runner};
 use flotilla_messages::{ExitCode, JOIN_SECRET_VARIABLE};
 use flotilla_net::join::{JoinSecret, SecretError};
 use flotilla_os::host_name;
 use flotilla_os::machine::allow_open_files;
-use flotilla_os::process::RunId;
-use flotilla_run::helper_commands::{job_process_command, shell_command};
 use flotilla_run::request::{Environment, expanded};
 use flotilla_run::slots::wanted_slots;
 
 use super::options::WorkerCommand;
+use super::settings;
+use crate::options::ConfigError;
 use crate::runner::args::from_matches;
 
 /// Why a worker has failed.
@@ -30,6 +30,8 @@ enum WorkerCommandError {
     NoStore,
     #[error("cannot start: {0}")]
     Start(#[from] io::Error),
+    #[error(transparent)]
+    Settings(#[from] ConfigError),
     #[error(transparent)]
     Secret(#[from] SecretError),
     #[error(transparent)]
@@ -48,7 +50,8 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> ExitCode {
         WorkerCommandError::Terminal
             | WorkerCommandError::NoStore
             | WorkerCommandError::Secret(_)
-            | WorkerCommandError::Worker(WorkerError::Join(_))
+            | WorkerCommandError::Settings(_)
+            | WorkerCommandError::Worker(WorkerError::Join(_) | WorkerError::ReadableSecret(_))
     ) {
         ExitCode::Usage
     } else {
@@ -69,15 +72,12 @@ impl WorkerCommand {
         }
         let variable = environment.variable(JOIN_SECRET_VARIABLE);
         let secret = JoinSecret::find(self.join_secret_file.as_deref(), variable)?;
-        let id = match self.pilot {
-            Some(number) => number.to_string(),
-            None => RunId::random().to_string(),
-        };
         Ok(RunnerAt::Address(Box::new(Joining {
             addresses: self.join.clone(),
             keys: secret.keys(self.join_id.as_deref().unwrap_or_default())?,
             outwaits_other_runs: self.join_id.is_some(),
-            id,
+            id: self.pilot.map(|number| number.to_string()),
+            secret_file: self.join_secret_file.clone(),
             wait: Duration::from_secs(self.join_wait.into()),
             tell: |line| notice!("runner worker: {line}"),
         })))
@@ -91,30 +91,22 @@ impl WorkerCommand {
                 JoinSecret::generate()?.expose()
             )?);
         }
+        let mut work = settings::load(&self.set, environment)?;
         let runner = self.runner(environment)?;
-        // Machines may share a home directory whose locks hold only within each.
-        let default = || {
-            Some(
-                environment
-                    .cache_directory
-                    .as_ref()?
-                    .join("worker")
-                    .join(host_name()),
-            )
+        let store = match &self.store {
+            Some(store) => expanded(store).map(StoreAt::Named),
+            // Machines may share a home directory whose locks hold only within each.
+            None => {
+                let cache = environment.cache_directory.as_ref();
+                cache.map(|cache| StoreAt::Default(cache.join("worker").join(host_name())))
+            }
         };
-        let store = self
-            .store
-            .map_or_else(default, |store| expanded(&store))
-            .ok_or(WorkerCommandError::NoStore)?;
-        let jobs =
-            u16::try_from(wanted_slots(self.jobs.map(usize::from)).get()).unwrap_or(u16::MAX);
+        let store = store.ok_or(WorkerCommandError::NoStore)?;
+        let jobs = self.jobs.or(work.jobs.map(u16::from));
+        let jobs = u16::try_from(wanted_slots(jobs.map(usize::from)).get()).unwrap_or(u16::MAX);
         allow_open_files(1024 + 10 * u64::from(jobs));
-        let builtin = shell_command(&flotilla_os::machine::program_path()?);
-        let settings = WorkSettings {
-            builtin,
-            job_process: job_process_command(),
-            ..WorkSettings::default()
-        };
+        work.jobs = NonZeroU16::new(jobs);
+        let settings = work.settings(Some(&flotilla_os::machine::program_path()?));
         let mut term = signal(SignalKind::terminate())?;
         let mut hup = signal(SignalKind::hangup())?;
         let mut int = signal(SignalKind::interrupt())?;
@@ -122,6 +114,6 @@ impl WorkerCommand {
             let name = tokio::select! { _ = term.recv() => "TERM", _ = hup.recv() => "HUP", _ = int.recv() => "INT" };
             format!("the worker got SIG{name}")
         };
-        Ok(serve_runner(runner, &store, jobs, settings, stop).await?)
+        Ok(serve_runner(runner, store, jobs, settings, stop).await?)
     }
 }

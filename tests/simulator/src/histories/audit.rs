@@ -9,7 +9,7 @@ use flotilla_messages::{CaseId, Outcome, Place, RunEnd, StopReason, TestReport};
 use flotilla_net::trust::TrustedKeys;
 use flotilla_scheduler::{ConfirmFailures, Effect, INFRA_RETRIES, Input};
 
-use super::plan::{ANCHOR, MILLI, Micros, Nature, key};
+use super::plan::{ANCHOR, Fault, FaultKind, MILLI, Micros, Nature, key};
 use super::pool::{NO_SPACE, stamp};
 use super::room::Room;
 
@@ -110,7 +110,9 @@ impl Audit {
                 }
                 self.close(room, *executor, "the executor died");
             }
-            ExecutorEventKind::Lost { .. } => self.close(room, *executor, "the executor was lost"),
+            ExecutorEventKind::Lost { .. } | ExecutorEventKind::Drained => {
+                self.close(room, *executor, "the executor was lost")
+            }
             _ => {}
         }
     }
@@ -278,7 +280,13 @@ impl Audit {
             .failure_limit
             .is_some_and(|limit| failures >= limit.get());
         let is_whole = missing.is_empty() && summary.listing_complete;
+        // Only a liar or a flaky test makes machines disagree.
+        let is_flaky = |test| room.plan.test(CaseId(test)).nature == Nature::Flaky;
+        let has_liar = |(_, fault): &(_, Fault)| matches!(fault.kind, FaultKind::Liar(_));
+        let may_disagree = plan.confirm != ConfirmFailures::Off
+            && (plan.tests.clone().any(is_flaky) || room.plan.faults.iter().any(has_liar));
         let (code, ending) = match summary.stopped {
+            Some(StopReason::WrongResults) if may_disagree => (5, "exit 5: wrong results"),
             Some(StopReason::Interrupted) if self.interrupted => (3, "exit 3: interrupted"),
             Some(StopReason::Broken) if !is_whole => (5, "exit 5: no executor is left"),
             Some(_) if given_up > 0 && (at_limit || given_up == missing.len()) => {
@@ -308,7 +316,8 @@ impl Audit {
             );
         }
         let has_anchor = self.anchor_joined && room.plan.has_anchor(room.here);
-        if (plan.local_jobs > 0 || has_anchor) && !self.interrupted && !at_limit {
+        let may_lack = end.is_invalid() || (may_disagree && plan.local_jobs == 0);
+        if (plan.local_jobs > 0 || has_anchor) && !self.interrupted && !at_limit && !may_lack {
             for test in missing {
                 let kills = plan.local_jobs == 0 && self.deaths.get(&test) >= Some(&INFRA_RETRIES);
                 assert!(

@@ -10,13 +10,14 @@ use flotilla_messages::port::local::PeerView;
 use flotilla_messages::port::status::{STATUS_PORT, StatusMessage};
 use flotilla_messages::port::work::WORK_PORT;
 use flotilla_messages::statement::SignedStatement;
-use flotilla_messages::wire::Hello;
+use flotilla_messages::wire::{Farewell, Hello};
 use flotilla_messages::{Datagram, DatagramKind, Presence};
 use flotilla_net::discovery::OwnState;
-use flotilla_net::link::{Admission, LinkId, SHUTTING_DOWN};
+use flotilla_net::link::{Admission, LinkId};
 use flotilla_net::membership::{self, Destination, Way};
-use flotilla_net::trust::TrustInput;
-use flotilla_net::trust::{self, Decision, Standing, TrustOrder, TrustRecord, TrustedKeys};
+use flotilla_net::trust::{
+    self, Decision, Standing, TrustInput, TrustOrder, TrustRecord, TrustedKeys,
+};
 
 use super::network::Listener;
 use super::plan::{ANCHOR, KEYS, MILLI, SECOND, Site, address, key, machine_at};
@@ -200,11 +201,11 @@ impl Daemon {
             }
             Step::Shutdown => {
                 room.machine().listener = None;
-                room.post(Step::Queue(queue::Input::Stop(SHUTTING_DOWN.into())));
+                room.post(Step::Queue(queue::Input::Stop(Farewell::ShuttingDown)));
                 self.membership(room, membership::Input::Stop);
                 self.links
                     .values()
-                    .for_each(|&socket| room.close(socket, SHUTTING_DOWN.into()));
+                    .for_each(|&socket| room.close(socket, Farewell::ShuttingDown));
                 room.after(100 * MILLI, Step::Exit);
             }
             other => self.work.step(room, other),

@@ -6,9 +6,9 @@ use std::sync::LazyLock;
 use flotilla_daemon::Settings;
 use flotilla_messages::Datagram;
 use flotilla_messages::port::work::WORK_PORT;
-use flotilla_messages::wire::Hello;
+use flotilla_messages::wire::{Farewell, Hello};
 use flotilla_net::link::{
-    Admission, Allowance, Effect, End, Input, KEY_NOT_TRUSTED, LinkCore, LinkId, Timing,
+    Admission, Allowance, Effect, End, Input, LinkCore, LinkId, Timing, TlsFailure,
 };
 use flotilla_net::membership::{self, Way};
 use flotilla_net::trust::TrustedKeys;
@@ -189,7 +189,7 @@ impl Room {
             hello,
         }) = self.machines[remote].listener.clone()
         else {
-            let refused = End::Unreachable("connection refused".into());
+            let refused = End::PortClosed;
             return self.transmit(socket, Frame::Control(Input::Unsecured(refused)));
         };
         self.enter(pid);
@@ -236,7 +236,7 @@ impl Room {
         }
     }
 
-    pub fn close(&mut self, socket: Socket, reason: String) {
+    pub fn close(&mut self, socket: Socket, reason: Farewell) {
         self.link(socket, Input::Close(reason));
     }
 
@@ -252,14 +252,16 @@ impl Room {
                 let secured = admission.allowance(key(*remote)).map(Input::Secured);
                 self.link(
                     socket,
-                    secured.unwrap_or(Input::Unsecured(End::Insecure("unknown key".into()))),
+                    secured.unwrap_or(Input::Unsecured(End::Insecure(TlsFailure::Other(
+                        "unknown key".into(),
+                    )))),
                 );
             }
             Frame::Message(_) | Frame::Control(Input::Heartbeat)
                 if allowance
                     .is_some_and(|granted| !admission.still_allows(key(*remote), granted)) =>
             {
-                self.close(socket, KEY_NOT_TRUSTED.into());
+                self.close(socket, Farewell::Distrusted(String::new()));
             }
             Frame::Control(input) => self.link(socket, input),
             Frame::Message(message) => {

@@ -14,7 +14,7 @@ use flotilla_execution::pool::LocalPool;
 use flotilla_messages::inputs::Pack;
 use flotilla_messages::packet::{Engine, WorkPacket};
 use flotilla_messages::port::work::{WORK_PORT, WorkMessage};
-use flotilla_messages::wire::Hello;
+use flotilla_messages::wire::{Farewell, Hello};
 use flotilla_messages::{CaseId, EventKind, Fingerprint, Moment, PeerNews, Place};
 use flotilla_net::link::{Admission, LinkId};
 use flotilla_net::trust::TrustedKeys;
@@ -490,16 +490,19 @@ impl Proxy {
                 }
                 Effect::Waits { ahead } => tell(room, peers::Input::Waits { peer, ahead }),
                 Effect::Notice(text) => tell(room, peers::Input::Notice { peer, text }),
+                Effect::Draining => tell(room, peers::Input::Draining(peer)),
                 Effect::Worked => tell(room, peers::Input::Worked(peer)),
                 Effect::News(kind) => report(room, executor, kind),
                 Effect::Over(end) => {
-                    let bye = end
-                        .reason
-                        .clone()
-                        .unwrap_or_else(|| "the run is over".into());
+                    let bye = end.reason.as_deref().unwrap_or_default();
                     let is_fair = !bye.contains("violated") || room.machines[machine].lie.is_some();
                     assert!(is_fair, "protocol: the honest m{machine} is blamed: {bye}");
-                    room.close(socket, bye);
+                    room.close(
+                        socket,
+                        end.reason
+                            .clone()
+                            .map_or(Farewell::RunOver, Farewell::Other),
+                    );
                     tell(
                         room,
                         peers::Input::Over {

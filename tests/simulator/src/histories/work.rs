@@ -12,7 +12,8 @@ use flotilla_execution::executor::{ExecutorEventKind, LeaseId};
 use flotilla_messages::inputs::Digest;
 use flotilla_messages::port::status::Load;
 use flotilla_messages::port::work::{RemoteEnding, RemoteNews, WorkMessage};
-use flotilla_net::link::{KEY_NOT_TRUSTED, LinkId};
+use flotilla_messages::wire::Farewell;
+use flotilla_net::link::LinkId;
 use flotilla_net::trust::TrustedKeys;
 
 use super::audit::GRACE;
@@ -185,7 +186,7 @@ impl WorkPort {
                 RefuseSession(link) => {
                     room.post(Step::Session(
                         socket(link),
-                        Input::Refuse(KEY_NOT_TRUSTED.into()),
+                        Input::Refuse(Farewell::Distrusted(String::new())),
                     ));
                 }
                 StopSession(reason) => self.tell_sessions(room, || Input::Stop(reason.clone())),
@@ -318,11 +319,11 @@ impl Job {
             Effect::Store(_) | Effect::Prepare if room.is_disk_full() => {
                 // The room may be taken by other jobs; the client may then come back.
                 let input = if room.dice.bool() {
-                    Input::Stop
+                    Input::Stop(NO_SPACE.into())
                 } else {
-                    Input::Broken
+                    Input::Broken(NO_SPACE.into())
                 };
-                answer(room, input(NO_SPACE.into()));
+                answer(room, input);
             }
             Effect::Store(_) => {
                 room.machine().inputs.insert(client);

@@ -273,7 +273,7 @@ impl World {
                 }
                 // A dial that was closed before it was up.
                 Some((host, Output::Link(Effect::Close { link, reason }))) => {
-                    self.send(host, link, Err(End::Cut(reason.clone())));
+                    self.send(host, link, Err(End::Cut(reason.to_string())));
                     self.wire.push_back((host, link, Err(End::Closed(reason))));
                 }
                 Some(_) => {}

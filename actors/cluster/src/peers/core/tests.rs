@@ -51,6 +51,7 @@ impl World {
             *alone
                 .then_some(Effect::Candidates(Candidates {
                     peers: 1,
+                    joining: true,
                     reserve: false,
                     wait: WAIT
                 }))

@@ -567,7 +567,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         1 => Just(WorkMessage::Pack(Pack { unpacked: 0, data: Vec::new() })),
         1 => Just(WorkMessage::Done),
         1 => Just(WorkMessage::JobDied { reason: String::new() }),
-        1 => Just(WorkMessage::Refused { reason: String::new() }),
+        1 => Just(WorkMessage::Refused { reason: "".into() }),
     ];
     let step = prop_oneof![
         20 => (0..4_u8).prop_map(Step::Assign),

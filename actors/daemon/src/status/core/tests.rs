@@ -143,6 +143,14 @@ fn a_link_that_came_up_after_trust_was_withdrawn_answers_its_dial_all_the_same()
     );
 }
 
+/// Regression: each failed dial of a run cancelled the dial that would have found the peer at its new address.
+#[test]
+fn a_doubt_does_not_cancel_a_dial() {
+    let mut one = One::new(true);
+    one.dial();
+    assert_eq!(closes(&one.input(Input::Doubt(key(1)))), []);
+}
+
 #[test]
 fn a_link_that_comes_up_while_another_closes_is_reported_as_new() {
     let mut one = One::new(true);
@@ -181,7 +189,7 @@ fn messages_on_a_replaced_link_are_sent_again() {
     one.dial();
     one.mutual(FIRST);
     one.mutual(THEIRS);
-    let ended = one.ended(FIRST, End::ByeByPeer("another link is in use".to_owned()));
+    let ended = one.ended(FIRST, End::ByeByPeer("another link is in use".into()));
     assert_eq!(
         ended[..2],
         [
@@ -309,7 +317,7 @@ fn a_dial_tries_each_address_and_a_bye_without_a_word_means_no_trust() {
     };
     assert_eq!(second, [connect]);
     one.up(LinkId::Dialled(2), Allowance::Full);
-    let refused = one.ended(LinkId::Dialled(2), End::ByeByPeer("who are you".to_owned()));
+    let refused = one.ended(LinkId::Dialled(2), End::ByeByPeer("who are you".into()));
     assert_eq!(
         refused[..2],
         [
@@ -491,7 +499,7 @@ fn two_daemons_with_one_key_keep_their_links_and_are_twins_once_both_answer() {
         2,
         "both learn of revocations"
     );
-    let left = one.ended(second, End::ByeByPeer(String::new()));
+    let left = one.ended(second, End::ByeByPeer("".into()));
     assert!(left.iter().any(
         |effect| matches!(effect, Effect::Report(LinkReport::Linked{ address, .. }) if address.ip() == hosts[0])
     ));

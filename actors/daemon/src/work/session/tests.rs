@@ -6,10 +6,11 @@ use std::time::{Duration, Instant};
 use flotilla_execution::executor::{Judged, LeaseResult};
 use flotilla_messages::inputs::{Digest, Pack};
 use flotilla_messages::port::work::{
-    JudgedRun, MAX_LEASES, MAX_NEWS, MAX_WANTED, NEWS_BYTES, NEWS_WAIT, RUN_IS_OVER, RemoteEnding,
-    RemoteLease, RemoteNews, WorkMessage,
+    JudgedRun, MAX_LEASES, MAX_NEWS, MAX_WANTED, NEWS_BYTES, NEWS_WAIT, RemoteEnding, RemoteLease,
+    RemoteNews, WorkMessage,
 };
 use flotilla_messages::ticket::Ticket;
+use flotilla_messages::wire::Farewell;
 use flotilla_messages::{Arg, Captured, Judgement, Outcome, Output};
 use flotilla_net::link::LinkId;
 use proptest::prelude::*;
@@ -144,8 +145,8 @@ fn refused(effects: &[Effect]) -> &str {
             Effect::Close(close),
             Effect::Over(over),
         ] => {
-            assert_eq!((reason, reason), (close, over));
-            reason
+            assert_eq!((reason, &reason.to_string()), (close, over));
+            over
         }
         other => panic!("{other:?}"),
     }
@@ -342,9 +343,7 @@ fn unexpected_messages_are_refused_with_a_reason() {
             WorkMessage::Want(Vec::new()),
             WorkMessage::Ready { credit: 1 },
             WorkMessage::News(Vec::new()),
-            WorkMessage::Refused {
-                reason: String::new(),
-            },
+            WorkMessage::Refused { reason: "".into() },
             WorkMessage::Withdraw(vec![1; MAX_LEASES + 1]),
         ];
         for (number, message) in messages.into_iter().enumerate() {
@@ -366,8 +365,8 @@ fn unexpected_messages_are_refused_with_a_reason() {
         assert_eq!(
             done,
             [
-                Effect::Close(RUN_IS_OVER.into()),
-                Effect::Over(RUN_IS_OVER.into())
+                Effect::Close(Farewell::RunOver),
+                Effect::Over(Farewell::RunOver.to_string())
             ]
         );
     }

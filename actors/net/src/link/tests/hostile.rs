@@ -28,7 +28,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use super::{
     Peer, frame, greet, hello, raw, refusal, says, secure, still_serves, until, until_closed,
 };
-use crate::link::{Allowance, End, Link, Listening, Quotas, Stage};
+use crate::link::{Allowance, End, Link, Listening, Quotas, Stage, TlsFailure};
 
 /// The pace at which a slow-loris client writes single bytes: a Hello would take it two seconds.
 const PACE: Duration = Duration::from_millis(20);
@@ -548,7 +548,9 @@ async fn a_client_with_a_key_that_is_not_ed25519_is_refused() {
             if key == P256 {
                 assert_eq!(
                     end,
-                    End::Insecure("the peer's key is not an Ed25519 key".into())
+                    End::Insecure(TlsFailure::Other(
+                        "the peer's key is not an Ed25519 key".into()
+                    ))
                 );
             }
         }
@@ -574,7 +576,9 @@ async fn nothing_is_sent_to_a_server_whose_key_is_not_ed25519() {
             if key == P256 {
                 assert_eq!(
                     end,
-                    End::Insecure("the peer's key is not an Ed25519 key".into())
+                    End::Insecure(TlsFailure::Other(
+                        "the peer's key is not an Ed25519 key".into()
+                    ))
                 );
             }
         }

@@ -10,7 +10,7 @@ use bytes::BytesMut;
 use ed25519_dalek::SigningKey;
 use flotilla_messages::Fingerprint;
 use flotilla_messages::wire::{
-    Codec, Greeting, Hello, Limits, Packet, SUPPORTED_VERSIONS, Versions,
+    Codec, Farewell, Greeting, Hello, Limits, Packet, SUPPORTED_VERSIONS, Versions,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -22,9 +22,9 @@ use tokio_rustls::client::TlsStream;
 
 use crate::link::connect::Secured;
 use crate::link::{
-    Admission, Allowance, ChangeOwner, Close, End, Established, KEY_NOT_TRUSTED, Link, LinkEvent,
-    LinkId, LinkNews, Listening, Occupancy, Quotas, SendMessage, SendMessageError, Settings,
-    Timing, Tls, listen,
+    Admission, Allowance, ChangeOwner, Close, End, Established, Link, LinkEvent, LinkId, LinkNews,
+    Listening, Occupancy, Quotas, SendMessage, SendMessageError, Settings, Timing, Tls, TlsFailure,
+    listen,
 };
 use crate::trust::TrustedKeys;
 
@@ -392,7 +392,7 @@ async fn nobody_there_is_said_so() {
         Rc::new(a.settings.clone()),
         a.owner.clone(),
     );
-    assert!(a.end().await.is_port_closed());
+    assert_eq!(a.end().await, End::PortClosed);
 }
 
 #[actix_rt::test]
@@ -626,13 +626,10 @@ async fn an_untrusted_client_is_refused_with_a_reason() {
     b.trusted.replace([]);
     let listening = b.listen().await;
     a.dial(&listening);
-    assert_eq!(
-        a.end().await,
-        End::Insecure("the peer does not trust our key".into())
-    );
+    assert_eq!(a.end().await, End::Insecure(TlsFailure::OurKeyUnknown));
     assert_eq!(
         refusal(&listening, 1).await,
-        End::Insecure("the peer's key is not trusted".into())
+        End::Insecure(TlsFailure::TheirKeyUnknown)
     );
     assert!(b.has_heard_nothing());
 }
@@ -643,13 +640,10 @@ async fn nothing_is_sent_to_an_untrusted_server() {
     a.trusted.remove(b.fingerprint);
     let listening = b.listen().await;
     a.dial(&listening);
-    assert_eq!(
-        a.end().await,
-        End::Insecure("the peer's key is not trusted".into())
-    );
+    assert_eq!(a.end().await, End::Insecure(TlsFailure::TheirKeyUnknown));
     assert_eq!(
         refusal(&listening, 1).await,
-        End::Insecure("the peer does not trust our key".into())
+        End::Insecure(TlsFailure::OurKeyUnknown)
     );
     assert!(b.has_heard_nothing());
 }
@@ -679,8 +673,14 @@ async fn revoking_trust_ends_a_link_before_its_next_message() {
         .await
         .unwrap()
         .unwrap();
-    assert_eq!(b.end().await, End::Closed(KEY_NOT_TRUSTED.into()));
-    assert_eq!(a.end().await, End::ByeByPeer(KEY_NOT_TRUSTED.into()));
+    assert_eq!(
+        b.end().await,
+        End::Closed(Farewell::Distrusted(String::new()))
+    );
+    assert_eq!(
+        a.end().await,
+        End::ByeByPeer(Farewell::Distrusted(String::new()))
+    );
 }
 
 /// Regression: the link lasted for as long as heartbeats arrived.
@@ -693,8 +693,14 @@ async fn revoking_trust_ends_an_idle_link() {
     a.established().await;
     b.established().await;
     b.trusted.remove(a.fingerprint);
-    assert_eq!(b.end().await, End::Closed(KEY_NOT_TRUSTED.into()));
-    assert_eq!(a.end().await, End::ByeByPeer(KEY_NOT_TRUSTED.into()));
+    assert_eq!(
+        b.end().await,
+        End::Closed(Farewell::Distrusted(String::new()))
+    );
+    assert_eq!(
+        a.end().await,
+        End::ByeByPeer(Farewell::Distrusted(String::new()))
+    );
 }
 
 /// Regression: the end counted as a refused key, and the peer was not dialled again for minutes.

@@ -1,4 +1,4 @@
-//! Results of peers that this machine confirms.
+//! Results of peers that are confirmed on another machine.
 
 use flotilla_messages::Captured;
 
@@ -130,33 +130,142 @@ fn a_failure_counts_as_it_is_if_the_run_stops_during_the_confirmation() {
     );
 }
 
+/// Gives Bob one test after the other, which ends in the same way on both machines. Returns how many ran here too.
+fn count_confirmed(run: &mut Run, tests: std::ops::Range<u64>, outcome: Outcome) -> usize {
+    let mut confirmed = 0;
+    for test in tests {
+        // So that the peer gets the test.
+        run.set_credit(HERE, 0);
+        run.find(plain([test]));
+        run.set_credit(HERE, 1);
+        if run
+            .end_oldest(BOB, judged(outcome, 100))
+            .verdicts()
+            .is_empty()
+        {
+            confirmed += 1;
+            run.end_oldest(HERE, judged(outcome, 100));
+        }
+    }
+    confirmed
+}
+
 #[test]
-fn only_the_first_failures_are_confirmed_unless_all_are_to_be() {
-    for (confirm_failures, confirmed) in [
-        (ConfirmFailures::Auto, 20),
-        (ConfirmFailures::All, 30),
-        (ConfirmFailures::Off, 0),
+fn the_first_results_and_a_sample_are_confirmed() {
+    for (confirm_failures, passes, failures) in [
+        (ConfirmFailures::Auto, 3 + 2, 20 + 4),
+        (ConfirmFailures::All, 3 + 2, 40),
+        (ConfirmFailures::Off, 0, 0),
     ] {
         let mut run = Run::with(SchedulerOptions {
             confirm_failures,
             ..SchedulerOptions::default()
         });
-        run.join(BOB, 30);
-        run.find(plain(0..30));
-        for lease in 1..=30 {
-            run.start(BOB, lease);
-        }
+        run.join(BOB, 1);
         run.join(HERE, 1);
-        for lease in 1..=30 {
-            run.end(BOB, lease, Outcome::Fail);
-        }
-        let mut here = 0;
-        while !run.open.is_empty() {
-            here += 1;
-            run.fail(HERE);
-        }
-        assert_eq!((here, run.all.verdicts().len()), (confirmed, 30));
+        assert_eq!(count_confirmed(&mut run, 0..130, Outcome::Pass), passes);
+        assert_eq!(count_confirmed(&mut run, 200..240, Outcome::Fail), failures);
     }
+}
+
+#[test]
+fn all_failures_of_a_peer_are_confirmed_until_it_has_passed_a_test() {
+    let mut run = Run::new();
+    run.join(BOB, 1);
+    run.join(HERE, 1);
+    assert_eq!(count_confirmed(&mut run, 0..40, Outcome::Fail), 40);
+}
+
+/// Returns a run in which Bob was just discredited, after six passes of which three have counted unconfirmed.
+fn bob_is_discredited() -> Run {
+    let mut run = Run::new();
+    run.join(BOB, 1);
+    run.join(HERE, 1);
+    count_confirmed(&mut run, 0..6, Outcome::Pass);
+    for test in 6..9 {
+        run.set_credit(HERE, 0);
+        run.find(plain([test]));
+        run.set_credit(HERE, 1);
+        run.fail(BOB);
+        run.pass(HERE);
+    }
+    run.handle(Input::AllFound);
+    run
+}
+
+fn is_invalid(run: &Run) -> bool {
+    let stop = Effect::event(EventKind::Stopping(StopReason::WrongResults));
+    run.all.contains(&stop)
+}
+
+#[test]
+fn the_verdicts_of_a_discredited_peer_stand_if_they_are_reproduced() {
+    let mut run = bob_is_discredited();
+    assert_eq!(run.tests_at(HERE), [3]);
+    // A flaky test does not make the run invalid.
+    run.fail(HERE);
+    for _ in 0..3 {
+        assert_eq!(run.pass(HERE).verdicts(), []);
+    }
+    assert!(run.all.ends_run() && !is_invalid(&run));
+}
+
+#[test]
+fn a_run_is_invalid_if_such_a_verdict_is_wrong_or_not_checked() {
+    let mut wrong = bob_is_discredited();
+    while !wrong.all.ends_run() {
+        wrong.fail(HERE);
+    }
+    assert!(is_invalid(&wrong));
+
+    let mut stopped = bob_is_discredited();
+    stopped.interrupt(false);
+    let lease = stopped.live_leases(HERE)[0];
+    assert!(
+        stopped
+            .answer(HERE, lease, LeaseResult::Withdrawn)
+            .ends_run()
+    );
+    assert!(is_invalid(&stopped));
+}
+
+/// Returns a run without local slots whose only test has failed on Ada and passed on Bob.
+fn two_peers_disagree() -> Run {
+    let mut run = Run::new();
+    run.join(ADA, 1);
+    run.find_last(plain([5]));
+    run.join(BOB, 1);
+    assert_eq!(run.fail(ADA).given(), [(BOB, 5, 2)]);
+    run.pass(BOB);
+    run
+}
+
+#[test]
+fn two_peers_that_disagree_give_no_verdict_unless_the_test_is_flaky() {
+    let mut run = two_peers_disagree();
+    run.fail(ADA);
+    let effects = run.pass(BOB);
+    assert!(effects.verdicts().is_empty() && effects.ends_run());
+    assert!(effects.infra_errors()[0].1.contains("disagree"));
+
+    let verdicts = two_peers_disagree().pass(ADA).verdicts();
+    assert_eq!(verdicts, [passed(5).on(BOB).refuting(ADA)]);
+}
+
+#[test]
+fn a_result_waits_for_a_peer_that_is_joining_but_not_for_ever() {
+    let mut run = Run::new();
+    run.handle(Input::Candidates(Candidates {
+        peers: 2,
+        joining: true,
+        ..Candidates::default()
+    }));
+    run.join(ADA, 1);
+    run.find_last(plain([5]));
+    assert_eq!(run.fail(ADA).verdicts(), []);
+    let effects = run.wait(30);
+    assert_eq!(effects.verdicts(), [failed(5).on(ADA)]);
+    assert!(effects.notices()[0].starts_with("nothing was cross-checked"));
 }
 
 #[test]
@@ -172,11 +281,11 @@ fn a_peer_gets_no_more_while_its_first_failures_are_confirmed() {
     while !run.tests_at(BOB).is_empty() {
         run.fail(BOB);
     }
-    assert_eq!(run.core.confirmations.held.len(), 5);
+    assert_eq!(run.core.confirmations.open.len(), 5);
     while run.tests_at(BOB).is_empty() {
         run.fail(HERE);
     }
-    assert_eq!(run.core.confirmations.held.len(), 2);
+    assert_eq!(run.core.confirmations.open.len(), 2);
 }
 
 #[test]
@@ -196,7 +305,7 @@ fn a_peer_that_differs_three_times_gets_no_more() {
     }
     assert_eq!(
         last.notices(),
-        ["bob gets no more tests: 3 tests failed or were skipped there, but not on this machine"]
+        ["bob gets no more tests: 3 of its results differed from those of other machines"]
     );
     assert!(last.contains(&stop_order(BOB, true)));
     // Bob's test runs here, and Bob's later result does not count.

@@ -474,7 +474,8 @@ fn what_is_known_of_lengths_shortens_the_end() {
     check("mixed tests, nothing known", took, ideal, 1.20);
     let mut world = World::new(peers(8, 4), mixed).with_history();
     let took = world.run(2000);
-    check("mixed tests, lengths known", took, ideal, 1.05);
+    // The first passes of each peer are confirmed, and those are the longest tests.
+    check("mixed tests, lengths known", took, ideal, 1.08);
     println!("{} processes for 2000 tests", world.started);
 }
 
@@ -521,7 +522,8 @@ fn an_idle_executor_that_joins_late_takes_over_tests_that_have_not_started() {
         "10 tests, the local machine 5 times slower",
         took,
         10.0 / 24.0,
-        2.6,
+        // Three passes of the peer are confirmed on the slow machine.
+        3.7,
     );
 }
 

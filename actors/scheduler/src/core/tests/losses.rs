@@ -98,6 +98,7 @@ fn make_suspects(run: &mut Run) {
 
 fn candidates(peers: usize, reserve: bool) -> Input {
     Input::Candidates(Candidates {
+        joining: false,
         peers,
         reserve,
         wait: Duration::from_secs(60),

@@ -9,6 +9,7 @@ mod efficiency;
 mod endings;
 mod excuses;
 mod explanations;
+mod fleet;
 mod losses;
 mod relief;
 mod reruns;

@@ -231,7 +231,7 @@ fn an_attempt_that_is_lost_is_repeated_while_any_executor_is_left() {
 
 #[test]
 fn an_attempt_at_a_peer_that_gets_no_more_leaves_the_one_before() {
-    let mut run = with_reruns(times(2), ConfirmFailures::Auto);
+    let mut run = with_reruns(times(2), ConfirmFailures::Off);
     run.join(ADA, 1);
     run.find_last(plain(1..=4));
     assert_eq!(

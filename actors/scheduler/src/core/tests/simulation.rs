@@ -122,6 +122,10 @@ struct World {
     failures: u64,
     /// Number of infrastructure errors, which are among the `results`.
     given_up: u64,
+    /// Whether the verdicts of a discredited peer are checked.
+    audits: bool,
+    /// Whether that has made the run invalid.
+    is_invalid: bool,
     /// Whether each executor can run only one of the two builds.
     by_build: bool,
 }
@@ -170,6 +174,8 @@ impl World {
             limit,
             failures: 0,
             given_up: 0,
+            audits: false,
+            is_invalid: false,
             by_build,
         };
         if by_build {
@@ -237,6 +243,14 @@ impl World {
                         assert!(self.withdrawn.insert(lease), "withdrawn twice");
                     }
                 }
+                Effect::StopExecutor { kill: false, .. } if self.audits => self.stopping = true,
+                Effect::Tell(AggregatorMsg::Event(EventKind::Stopping(
+                    StopReason::WrongResults,
+                ))) => {
+                    assert!(self.audits, "invalid although nobody was discredited");
+                    self.is_invalid = true;
+                }
+                Effect::Tell(AggregatorMsg::Event(EventKind::Peer(_))) => self.audits = true,
                 Effect::StopExecutor { executor, .. } if !self.stopping => {
                     assert_ne!(executor, HERE, "this machine is never given up");
                     self.remove(executor);
@@ -311,6 +325,12 @@ impl World {
         );
     }
 
+    /// Whether the run has ended, and each test has its verdict or was given up. An invalid run stops before.
+    fn is_complete(&self) -> bool {
+        self.is_invalid
+            || (self.over, self.results.len() as u64) == (Some(self.given_up), self.known)
+    }
+
     fn has_too_many_failures(&self) -> bool {
         self.limit
             .failures
@@ -327,7 +347,10 @@ impl World {
         for lease in leases {
             assert_ne!(Some(build_of(lease.test)), lacks, "the build does not fit");
             let done = self.results.contains_key(&lease.test);
-            assert!(!done, "a lease for a test that has its result");
+            assert!(
+                !done || self.audits,
+                "a lease for a test that has its result"
+            );
             let twice = executor
                 .has
                 .iter()
@@ -599,8 +622,7 @@ proptest! {
             world.step(step);
         }
         if alone { world.finish_alone() } else { world.finish() }
-        prop_assert_eq!(world.over, Some(world.given_up));
-        prop_assert_eq!(world.results.len() as u64, world.known);
+        prop_assert!(world.is_complete());
     }
 
     #[test]
@@ -613,7 +635,7 @@ proptest! {
             world.step(step);
         }
         world.finish_alone();
-        prop_assert_eq!((world.over, world.results.len() as u64), (Some(world.given_up), world.known));
+        prop_assert!(world.is_complete());
     }
 
     #[test]
@@ -633,7 +655,7 @@ proptest! {
             world.step(Step::Wait { millis: 10_000 });
             world.finish();
         }
-        prop_assert_eq!((world.over, world.results.len() as u64), (Some(world.given_up), world.known));
+        prop_assert!(world.is_complete());
     }
 
     #[test]
@@ -655,7 +677,7 @@ proptest! {
             world.step(Step::Wait { millis: 10_000 });
             world.finish();
         }
-        prop_assert_eq!((world.over, world.results.len() as u64), (Some(world.given_up), world.known));
+        prop_assert!(world.is_complete());
     }
 
     #[test]

@@ -219,7 +219,7 @@ forms! {
     /// Why a run ends early.
     struct StopForm {
         /// `interrupted`, `terminated`, `too_many_failures`, `total_timeout`, `infrastructure`, `engine_changed`,
-        /// `nothing_to_rerun`, `no_time_left`, `could_not_start` or `broken`.
+        /// `wrong_results` (no verdict of the run is valid), `nothing_to_rerun`, `no_time_left`, `could_not_start` or `broken`.
         cause: Word,
     } optional {
         /// With `too_many_failures`, their number.
@@ -245,6 +245,7 @@ impl From<StopReason> for StopForm {
             StopReason::TotalTimeout => plain("total_timeout"),
             StopReason::Infrastructure => plain("infrastructure"),
             StopReason::EngineChanged => plain("engine_changed"),
+            StopReason::WrongResults => plain("wrong_results"),
             StopReason::CouldNotStart { exit_code } => Self {
                 exit_code: exit_code.into(),
                 ..plain("could_not_start")
@@ -265,6 +266,7 @@ impl From<StopForm> for StopReason {
             "total_timeout" => Self::TotalTimeout,
             "infrastructure" => Self::Infrastructure,
             "engine_changed" => Self::EngineChanged,
+            "wrong_results" => Self::WrongResults,
             "nothing_to_rerun" => Self::NothingToRerun,
             "no_time_left" => Self::NoTimeLeft,
             "could_not_start" if form.exit_code != 0 => Self::CouldNotStart {

@@ -13,13 +13,13 @@ fn judge(known: &[&str]) -> Judge {
         must_match: true,
     };
     Judge::Checks(Checks {
-        tap: Some(Tap {
+        tap: Some(Box::new(Tap {
             expected: SubtestExpectation {
                 rules: known.iter().map(rule).collect(),
                 process: vec![Outcome::Pass],
             },
             root: "/root/".into(),
-        }),
+        })),
         ..Checks::default()
     })
 }

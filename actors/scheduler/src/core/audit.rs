@@ -1,0 +1,135 @@
+//! What becomes of the results of a peer that was overruled too often.
+//!
+//! Results that are still held are dropped, and their tests run again. Verdicts cannot be taken back, since they are on
+//! the screen and in logs. So they are *audited*: each of these tests runs on another machine. If that reproduces the
+//! verdict, it stands. If one cannot be reproduced, or the run stops before, the whole run is invalid.
+
+use flotilla_messages::{EventKind, Place, StopReason};
+
+use super::SchedulerCore;
+use super::assign::taken_back;
+use super::ballot::Class;
+use super::confirm::{Confirmation, Purpose};
+use super::effect::Effect;
+use super::table::Index;
+use super::trust::MAX_DIFFERENCES;
+use crate::aggregator::{AggregatorMsg, Attempt};
+
+/// A verdict is wrong if this many attempts do not reproduce it. One is not enough: an audit can have thousands of tests, and
+/// some are flaky.
+const MAX_ATTEMPTS: usize = 3;
+
+impl SchedulerCore {
+    /// Remembers whose word a verdict rests on.
+    pub(super) fn note_verdict(&mut self, index: Index, attempt: &Attempt) {
+        if let Place::Peer(peer) = &attempt.place
+            && !self.confirmations.confirmed_here.remove(&index)
+        {
+            self.rest_on(peer, index, Class::of(attempt));
+        }
+    }
+
+    fn rest_on(&mut self, peer: &str, index: Index, class: Class) {
+        let record = self.trust.of(peer);
+        if record.is_discredited() {
+            let audit = Confirmation::new(Purpose::Audit, peer.to_owned(), class);
+            self.confirmations.open.insert(index, audit);
+            self.queue_confirmation(index);
+        } else {
+            record.verdicts.push((index, class));
+        }
+    }
+
+    /// Handles a result of a peer that was overruled.
+    pub(super) fn overrule(&mut self, peer: &str, effects: &mut Vec<Effect>) {
+        let record = self.trust.of(peer);
+        record.count_difference();
+        if record.differences != MAX_DIFFERENCES {
+            self.update_doubt(peer);
+            return;
+        }
+        let verdicts = std::mem::take(&mut record.verdicts);
+        let why = format!("{MAX_DIFFERENCES} of its results differed from those of other machines");
+        self.quarantine(peer, &why, effects);
+        self.drop_held_results(peer, effects);
+        if !verdicts.is_empty() {
+            effects.push(Effect::notice(format!(
+                "checking the verdicts from {peer} on other machines: {}",
+                verdicts.len()
+            )));
+        }
+        for (index, class) in verdicts {
+            self.rest_on(peer, index, class);
+        }
+    }
+
+    /// Drops the results of a peer that have not counted yet. A test that has no other result runs again.
+    fn drop_held_results(&mut self, peer: &str, effects: &mut Vec<Effect>) {
+        let place = Place::Peer(peer.to_owned());
+        let mut emptied = Vec::new();
+        for (&index, confirmation) in &mut self.confirmations.open {
+            let results = &mut confirmation.ballot.results;
+            results.retain(|result| result.place != place);
+            if results.is_empty() && confirmation.purpose != Purpose::Audit {
+                emptied.push((index, confirmation.lease.take()));
+            }
+        }
+        for (index, lease) in emptied {
+            self.close_confirmation(index);
+            // A lease that was to confirm the result goes on as an ordinary one.
+            let leased = lease.and_then(|lease| self.leases.get(lease));
+            let runs_on = leased.map(|leased| self.executors.place(leased.executor));
+            if runs_on.is_none() {
+                self.put_back(index, taken_back(place.clone(), "its results are wrong"));
+            }
+            let test = self.table.id(index);
+            effects.push(Effect::Tell(AggregatorMsg::Left { test, runs_on }));
+        }
+        self.confirmations.drop_closed();
+    }
+
+    /// Looks at an audit after a new result has come.
+    pub(super) fn continue_audit(&mut self, index: Index) {
+        let Some(audit) = self.confirmations.open.get(&index) else {
+            return;
+        };
+        let class = audit.class;
+        if let Some(&place) = audit.ballot.places(class).first() {
+            let place = place.clone();
+            self.close_confirmation(index);
+            if let Place::Peer(peer) = place {
+                self.rest_on(&peer, index, class);
+            }
+        } else if audit.ballot.results.len() < MAX_ATTEMPTS {
+            self.queue_confirmation(index);
+        } else {
+            self.confirmations.has_failed_audit = true;
+        }
+    }
+
+    /// Declares the run invalid if it ends with verdicts that no audit has reproduced.
+    pub(super) fn report_open_audits(&self, effects: &mut Vec<Effect>) {
+        let open = self.confirmations.open.values();
+        let audits = open.filter(|open| open.purpose == Purpose::Audit);
+        let Some(worst) = audits
+            .clone()
+            .max_by_key(|audit| audit.ballot.results.len())
+        else {
+            return;
+        };
+        let peer = &worst.peer;
+        let evidence = if let Some(last) = worst.ballot.results.last()
+            && let Some(case) = last.ending.case()
+        {
+            format!("{} ends differently on {}", case.name, last.place)
+        } else {
+            format!("{} could not be checked", audits.count())
+        };
+        let cause = format!(
+            "{peer} gives wrong results, and some had counted already: {evidence}; run again without {peer}"
+        );
+        effects.push(Effect::notice(cause.clone()));
+        effects.push(Effect::Tell(AggregatorMsg::Broken(cause)));
+        effects.push(Effect::event(EventKind::Stopping(StopReason::WrongResults)));
+    }
+}

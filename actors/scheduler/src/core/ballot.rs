@@ -1,0 +1,103 @@
+//! The results that different machines have for one test, and which of them counts.
+
+use flotilla_messages::Place;
+
+use crate::aggregator::Attempt;
+
+/// The most peers that must agree on a result. More would cost much for each flaky test in a large pool.
+const MAX_QUORUM: usize = 3;
+
+/// What two machines must have in common to agree. A crash and a timeout agree if both are unexpected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Class {
+    Expected,
+    Skipped,
+    Unexpected,
+}
+
+impl Class {
+    pub(super) fn of(attempt: &Attempt) -> Self {
+        if attempt.is_skipped() {
+            Self::Skipped
+        } else if attempt.as_expected() {
+            Self::Expected
+        } else {
+            Self::Unexpected
+        }
+    }
+}
+
+/// The results of one test, oldest first. A machine can have several.
+#[derive(Default)]
+pub(super) struct Ballot {
+    pub(super) results: Vec<Attempt>,
+}
+
+impl Ballot {
+    /// Returns the number of results from this place.
+    pub(super) fn count_from(&self, place: &Place) -> usize {
+        let results = self.results.iter();
+        results.filter(|result| result.place == *place).count()
+    }
+
+    /// Whether this place has a result of this class.
+    pub(super) fn has(&self, place: &Place, class: Class) -> bool {
+        let mut results = self.results.iter();
+        results.any(|result| result.place == *place && Class::of(result) == class)
+    }
+
+    /// Returns the position of the first result of this class.
+    pub(super) fn first(&self, class: Class) -> Option<usize> {
+        let mut results = self.results.iter();
+        results.position(|result| Class::of(result) == class)
+    }
+
+    /// Returns the class of all results; `None` if they disagree. A peer that skips a test contradicts nobody: it may lack
+    /// what the test needs.
+    pub(super) fn common_class(&self) -> Option<Class> {
+        match (self.first(Class::Expected), self.first(Class::Unexpected)) {
+            (Some(_), Some(_)) => None,
+            (Some(_), None) => Some(Class::Expected),
+            (None, Some(_)) => Some(Class::Unexpected),
+            (None, None) => Some(Class::Skipped),
+        }
+    }
+
+    /// Returns the class on which enough peers agree, if this machine cannot run the test and `peers` can.
+    ///
+    /// Two are enough for a test that ends as expected on both. Everything else needs a majority, since two machines are
+    /// often broken in the same way.
+    pub(super) fn majority(&self, peers: usize) -> Option<Class> {
+        let quorum = (peers / 2 + 1).clamp(2, MAX_QUORUM);
+        let has_votes = |class, needed| (self.places(class).len() >= needed).then_some(class);
+        match self.common_class() {
+            Some(Class::Unexpected) => has_votes(Class::Unexpected, quorum),
+            Some(class) => has_votes(class, 2),
+            None => has_votes(Class::Unexpected, quorum).or(has_votes(Class::Expected, quorum)),
+        }
+    }
+
+    /// Returns the places that have a result of this class, each once.
+    pub(super) fn places(&self, class: Class) -> Vec<&Place> {
+        let mut places = Vec::new();
+        for result in &self.results {
+            if Class::of(result) == class && !places.contains(&&result.place) {
+                places.push(&result.place);
+            }
+        }
+        places
+    }
+
+    /// Describes results that disagree.
+    pub(super) fn describe_conflict(&self) -> String {
+        let names = |class| {
+            let places = self.places(class);
+            Vec::from_iter(places.iter().map(ToString::to_string)).join(" and ")
+        };
+        format!(
+            "the machines disagree, and there is no other to decide: the result is as expected on {}, but not on {}",
+            names(Class::Expected),
+            names(Class::Unexpected)
+        )
+    }
+}

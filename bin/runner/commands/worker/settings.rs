@@ -1,0 +1,54 @@
+//! The settings of a worker: defaults < environment < `--set`.
+
+use flotilla_options::Declares;
+use flotilla_run::request::Environment;
+use serde::Deserialize;
+use toml::Table;
+
+use crate::options::{self, ConfigError, Section, SettingError, SettingKey};
+use crate::work::Work;
+
+const SECTIONS: &[Section] = &[Section::new("work", Work::OPTIONS)];
+/// The variables of that section. All others are for `runner` or `peerd`.
+const PREFIX: &str = "FLOTILLA_WORK__";
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Settings {
+    work: Work,
+}
+
+/// Reads the settings, and warns about unknown variables. Each of `assignments` is `work.KEY=VALUE`.
+///
+/// # Errors
+/// A key is unknown, or a value is invalid.
+pub(super) fn load(assignments: &[String], environment: &Environment) -> Result<Work, ConfigError> {
+    let variables = environment.variables.iter().cloned();
+    let is_foreign = |name: &str| !name.starts_with(PREFIX);
+    let (variables, warnings) = options::environment(SECTIONS, is_foreign, variables, check)?;
+    for warning in warnings {
+        notice!("runner worker: warning: {warning}");
+    }
+    // Whoever starts a worker trusts the run, and containers often allow no confinement.
+    let mut layers = vec![layer("work.confine=off")?];
+    layers.extend(variables);
+    for assignment in assignments {
+        layers.push(layer(assignment)?);
+    }
+    Ok(options::lay::<Settings>(SECTIONS, layers)?.work)
+}
+
+fn layer(assignment: &str) -> Result<Table, ConfigError> {
+    let parse = || {
+        let (name, value) = assignment.split_once('=').ok_or(SettingError::Syntax)?;
+        SettingKey::named(SECTIONS, name)?.table(value.trim(), check)
+    };
+    parse().map_err(|source| ConfigError::Option {
+        option: assignment.to_owned(),
+        source,
+    })
+}
+
+fn check(table: Table) -> Result<(), toml::de::Error> {
+    Settings::deserialize(table).map(drop)
+}

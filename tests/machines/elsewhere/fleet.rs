@@ -1,0 +1,250 @@
+//! Pools of workers in which machines are wrong, differ, or cannot confine tests.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use std::process::{Child, Command};
+
+use support::{Fixture, Ran, says};
+
+use super::join::{LISTEN, ended, listening, worker};
+
+/// Returns a tree of 90 tests: every 15th fails, and so do those of `known.txt`. On a worker with the variable `FROM`, the tests
+/// from that number on exit with `CODE` at once.
+fn mixed_tree() -> Fixture {
+    let tree = Fixture::new();
+    let mut known = String::new();
+    for number in 10..100 {
+        let fails = number % 15 == 0 || number % 10 == 3;
+        let wrong = format!(r#"[ "$FROM" ] && [ {number} -ge "$FROM" ] && exit $CODE"#);
+        tree.test(
+            &format!("t{number}"),
+            &format!("{wrong}\nsleep 0.03; exit {}", u8::from(fails)),
+        );
+        if number % 10 == 3 {
+            known += &format!("mjsunit/t{number}\n");
+        }
+    }
+    tree.file("known.txt", known);
+    tree
+}
+
+const RIGHT: &str = "90 tests: 75 passed, 9 known failures, 6 failed";
+
+fn wrong_worker(home: &Fixture, address: &str, from: usize, code: u8) -> Child {
+    let settings = [
+        format!("--set=work.env.FROM={from}"),
+        format!("--set=work.env.CODE={code}"),
+    ];
+    let args = ["--join-wait=0", &settings[0], &settings[1]];
+    worker(home, address, &args).spawn().unwrap()
+}
+
+/// Runs the tree with some sound workers, and a wrong one that joins after the test `joins_after`.
+fn run_with_wrong_worker(
+    args: &[&str],
+    sound: usize,
+    joins_after: usize,
+    wrong: (usize, u8),
+) -> (Ran, Fixture) {
+    let tree = mixed_tree();
+    let home = Fixture::new();
+    let known = format!("--expectations={}", tree.path("known.txt").display());
+    let junit = format!("--junit={}", home.path("junit.xml").display());
+    home.file("junit.xml", "of an earlier run");
+    let args = [&[LISTEN, "--order=listed", &known, &junit], args].concat();
+    let (mut run, address) = listening(&tree.root(), &home, &args);
+    let start = |_| worker(&home, &address, &["--join-wait=0"]).spawn().unwrap();
+    let mut workers: Vec<Child> = (0..sound).map(start).collect();
+    run.wait_for_count(" joined (", sound);
+    if joins_after > 0 {
+        run.wait_for(&format!("mjsunit/t{joins_after}"));
+    }
+    workers.push(wrong_worker(&home, &address, wrong.0, wrong.1));
+    let ran = run.end();
+    workers.into_iter().for_each(|worker| drop(ended(worker)));
+    (ran, home)
+}
+
+#[test]
+fn a_worker_that_fails_everything_is_outvoted() {
+    let (ran, _) = run_with_wrong_worker(&["--local-jobs=0"], 2, 0, (0, 1));
+    says(&ran, 1, &[RIGHT]);
+}
+
+#[test]
+fn two_workers_that_disagree_give_no_verdict() {
+    let (ran, _) = run_with_wrong_worker(&["--local-jobs=0"], 1, 0, (0, 1));
+    says(&ran, 5, &["the machines disagree"]);
+}
+
+#[test]
+fn a_single_worker_is_believed_and_the_run_says_so() {
+    let (ran, _) = run_with_wrong_worker(&["--local-jobs=0"], 0, 0, (100, 1));
+    says(&ran, 1, &[RIGHT, "nothing was cross-checked"]);
+}
+
+#[test]
+fn no_report_or_list_keeps_the_passes_of_a_worker_that_passes_everything() {
+    let lists = Fixture::empty();
+    let list = format!("--write-expectations={}", lists.path("new.txt").display());
+    let (ran, home) = run_with_wrong_worker(&["--local-jobs=1", &list], 0, 0, (0, 0));
+    says(&ran, 5, &["gives wrong results", "not valid"]);
+    assert!(!home.path("junit.xml").exists() && !lists.path("new.txt").exists());
+}
+
+/// `FLOTILLA_CHAOS_RUNS` sets the number of runs.
+#[test]
+fn random_wrong_workers_cause_no_wrong_verdict_once_they_are_caught() {
+    let runs = std::env::var("FLOTILLA_CHAOS_RUNS").map_or(2, |runs| runs.parse().unwrap());
+    for seed in 0..runs {
+        let mut dice = fastrand::Rng::with_seed(seed);
+        let jobs = ["--local-jobs=0", "--local-jobs=1"][dice.usize(..2)];
+        let wrong = [(0, 1), (0, 0), (dice.usize(30..70), 1)][dice.usize(..3)];
+        let (ran, home) = run_with_wrong_worker(&[jobs], 2, dice.usize(10..30), wrong);
+        let is_caught = ran.all().contains("gets no more tests");
+        let is_invalid = !home.path("junit.xml").exists();
+        println!("seed {seed}: {jobs} {wrong:?}: caught {is_caught}, invalid {is_invalid}");
+        match wrong {
+            (_, 0) if is_invalid => says(&ran, 5, &["gives wrong results"]),
+            // It has had too few of the known failures.
+            (_, 0) if !is_caught => {}
+            _ => says(&ran, 1, &[RIGHT]),
+        }
+    }
+}
+
+/// Runs one test with an engine that is this script, on a worker that has the variable `THERE`.
+fn run_script_engine(script: &str) -> (Ran, Ran) {
+    let tree = Fixture::with(&[("a", "exit 0")]);
+    let home = Fixture::new();
+    tree.program(
+        "engine",
+        &format!("#!/bin/sh\n[ \"$1\" = --version ] || exit 0\n{script}"),
+    );
+    let shell = format!("--shell={}", tree.path("engine").display());
+    let args = [LISTEN, "--local-jobs=0", "--infra-wait=1", &shell];
+    let (run, address) = listening(&tree.root(), &home, &args);
+    let worker = worker(&home, &address, &["--set=work.env.THERE=1"])
+        .spawn()
+        .unwrap();
+    (run.end(), ended(worker))
+}
+
+#[test]
+fn a_worker_on_which_a_script_starts_another_engine_is_rejected() {
+    let (run, worker) = run_script_engine("echo \"$0 version 2$THERE\"");
+    says(&run, 5, &["it has another engine", "version 21"]);
+    says(&worker, 5, &["it has another engine"]);
+    let (run, _) = run_script_engine("echo \"$0 version 2\"; echo $THERE >&2");
+    says(&run, 0, &["1 passed"]);
+    assert!(!run.all().contains("warning"), "{}", run.all());
+}
+
+#[test]
+fn a_script_without_a_usable_version_gets_one_warning() {
+    for (script, why) in [
+        ("true", "it prints nothing"),
+        ("head -c 1000000 /dev/zero", "it prints more than"),
+        ("echo $$", "it prints something else each time"),
+        ("exec sleep 100", "it does not end in 5 s"),
+    ] {
+        let (run, _) = run_script_engine(script);
+        says(&run, 0, &[why]);
+        assert_eq!(run.all().matches("may test another engine").count(), 1);
+    }
+}
+
+#[test]
+fn a_worker_checks_its_settings() {
+    let home = Fixture::new();
+    for (setting, why) in [
+        ("--set=work.confine=most", "most"),
+        ("--set=web.enabled=true", "web.enabled"),
+    ] {
+        says(
+            &Ran(worker(&home, "127.0.0.1:1", &[setting]).output().unwrap()),
+            2,
+            &[why],
+        );
+    }
+}
+
+#[test]
+fn a_worker_that_is_restarted_is_the_same_machine_to_the_run() {
+    let tree = super::sleepers();
+    let home = Fixture::new();
+    let (mut run, address) = listening(&tree.root(), &home, &[LISTEN, "--local-jobs=0"]);
+    let mut first = worker(&home, &address, &[]).spawn().unwrap();
+    run.wait_for(": pass");
+    first.kill().unwrap();
+    ended(first);
+    let second = worker(&home, &address, &[]).spawn().unwrap();
+    says(
+        &run.end(),
+        0,
+        &[super::ALL_PASSED, "joined again (nothing to send)"],
+    );
+    says(&ended(second), 0, &[]);
+}
+
+/// Forbids `unshare`, as Docker's default profile does, and runs a command.
+const CONTAINER: &str = "
+import ctypes, os, platform, struct, sys
+unshare = {'x86_64': 272, 'aarch64': 97}[platform.machine()]
+rules = [(0x20, 0, 0, 0), (0x15, 0, 1, unshare), (6, 0, 0, 0x50001), (6, 0, 0, 0x7fff0000)]
+code = ctypes.create_string_buffer(b''.join(struct.pack('HBBI', *rule) for rule in rules))
+libc = ctypes.CDLL(None)
+assert libc.prctl(38, 1, 0, 0, 0) == libc.prctl(22, 2, struct.pack('HP', 4, ctypes.addressof(code)), 0, 0) == 0
+os.execvp(sys.argv[1], sys.argv[1:])
+";
+
+#[test]
+#[ignore = "needs python3"]
+fn a_worker_in_a_container_runs_tests_unconfined_but_keeps_its_secret() {
+    let tree = Fixture::with(&[
+        ("chmod", r#"f=$(mktemp) && chmod +x "$f""#),
+        ("user", r#"[ "$(id -u)" != 0 ]"#),
+        ("secret", "! grep -aqs CONTAINED=[y]es /proc/[0-9]*/environ"),
+    ]);
+    let home = Fixture::new();
+    fs::set_permissions(home.root(), Permissions::from_mode(0o755)).unwrap();
+    let (run, address) = listening(&tree.root(), &home, &[LISTEN, "--local-jobs=0"]);
+    let contained = |args: &[&str]| {
+        let worker = worker(&home, &address, args);
+        let mut python = Command::new("python3");
+        python
+            .args(["-c", CONTAINER])
+            .arg(worker.get_program())
+            .args(worker.get_args());
+        python.envs(
+            worker
+                .get_envs()
+                .filter_map(|(name, value)| Some((name, value?))),
+        );
+        Ran(python.env("CONTAINED", "yes").output().unwrap())
+    };
+    says(
+        &contained(&["--set=work.confine=full"]),
+        5,
+        &["work.confine is \"full\""],
+    );
+    says(&contained(&[]), 0, &[]);
+    says(&run.end(), 0, &["3 passed", "confinement is off"]);
+}
+
+#[test]
+#[ignore = "needs namespaces"]
+fn a_worker_refuses_a_secret_that_its_tests_could_read() {
+    let script = r#"mount -t tmpfs none /opt && umask 077 && "$0" worker --new-secret >/opt/secret &&
+        exec "$0" worker --join 127.0.0.1:1 --join-wait 0 --store "$1" --join-secret-file /opt/secret"#;
+    let home = Fixture::new();
+    let mut worker = Command::new("unshare");
+    worker
+        .args(["-rm", "sh", "-c", script, support::runner_path()])
+        .arg(home.path("store"));
+    says(
+        &Ran(worker.output().unwrap()),
+        2,
+        &["tests could read the secret in /opt/secret"],
+    );
+}
