@@ -7,8 +7,8 @@ use chrono::{DateTime, Utc};
 /// Returns the seconds since 1970; 0 if the clock is before 1970. Statements and histories use this clock, since they
 /// are about dates, whatever the machine's clock was set to meanwhile.
 pub fn unix_seconds() -> u64 {
-    SystemTime::now()
-        .duration_since(SystemTime::UNIX_EPOCH)
+    SystemTime::UNIX_EPOCH
+        .elapsed()
         .map_or(0, |since| since.as_secs())
 }
 
@@ -25,9 +25,7 @@ pub fn date(seconds: u64) -> String {
 
 /// Returns the nanoseconds since 1970, by the clock that dates files; 0 if it is before 1970.
 pub fn unix_nanos() -> i64 {
-    let since = SystemTime::now()
-        .duration_since(SystemTime::UNIX_EPOCH)
-        .unwrap_or_default();
+    let since = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     since.as_nanos().try_into().unwrap_or(i64::MAX)
 }
 

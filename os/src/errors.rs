@@ -74,3 +74,8 @@ pub fn is_damage(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::NotFound | ErrorKind::UnexpectedEof)
         || matches!(errno(error), Some(libc::EIO | libc::EBADMSG))
 }
+
+/// Whether an error means that nothing has this path.
+pub fn is_absent(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory)
+}

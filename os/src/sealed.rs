@@ -65,16 +65,12 @@ pub fn write(path: &Path, magic: &Magic, body: &[u8]) -> io::Result<()> {
 
 /// Takes the next `count` bytes off the front of a body; `None` if there are fewer.
 pub fn take<'a>(body: &mut &'a [u8], count: usize) -> Option<&'a [u8]> {
-    let (taken, left) = body.split_at_checked(count)?;
-    *body = left;
-    Some(taken)
+    body.split_off(..count)
 }
 
 /// Takes the next `N` bytes off the front of a body; `None` if there are fewer.
 pub fn array<const N: usize>(body: &mut &[u8]) -> Option<[u8; N]> {
-    let (taken, left) = body.split_first_chunk::<N>()?;
-    *body = left;
-    Some(*taken)
+    take(body, N)?.try_into().ok()
 }
 
 #[cfg(test)]

@@ -110,7 +110,7 @@ impl CtrlZ {
 
     /// Returns whether Ctrl-Z was pressed since the last call.
     pub fn is_wanted(&self) -> bool {
-        self.handled && take_press()
+        self.handled && PRESSED.swap(false, Ordering::Relaxed)
     }
 
     /// Stops this process until a shell resumes it. Returns at once if no shell could do that. The shell sees SIGTSTP, as
@@ -150,11 +150,6 @@ fn catch() {
 fn release() {
     // SAFETY: The default action runs no code in this process.
     unsafe { libc::signal(libc::SIGTSTP, libc::SIG_DFL) };
-}
-
-/// Returns whether Ctrl-Z was caught since the last call.
-fn take_press() -> bool {
-    PRESSED.swap(false, Ordering::Relaxed)
 }
 
 /// Returns true if this process ignores the signal with this number, as it may have inherited from its parent.

@@ -59,10 +59,7 @@ pub fn remove(dir: &Path) {
         Err(error) => Err(error),
     };
     if let Err(error) = removed
-        && !matches!(
-            error.kind(),
-            io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
-        )
+        && !crate::is_absent(&error)
     {
         log::warn!("cannot remove {}: {error}", dir.display());
     }

@@ -36,7 +36,7 @@ pub(super) enum Unit {
 pub(super) struct Pinned(pub u64);
 
 /// The accounts of a store. Times are in nanoseconds since the epoch, like mtimes.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct BlobLedger {
     limit: u64,
     held: BTreeMap<Unit, HeldUnit>,
@@ -83,15 +83,7 @@ impl BlobLedger {
     pub fn new(limit: u64) -> Self {
         Self {
             limit,
-            held: BTreeMap::new(),
-            homes: HashMap::new(),
-            evictable: BTreeSet::new(),
-            pinned: HashMap::new(),
-            pins: BTreeMap::new(),
-            next_pin: 0,
-            taken: 0,
-            promised: 0,
-            evictable_room: 0,
+            ..Self::default()
         }
     }
 

@@ -2,6 +2,7 @@
 //! and without variants by processor.
 
 use std::collections::BTreeSet;
+use std::error::Error;
 use std::fs;
 use std::io::{self, BufReader, Read, Seek};
 use std::path::{Path, PathBuf};
@@ -182,7 +183,7 @@ fn included(pattern: &Path) -> Vec<PathBuf> {
 }
 
 /// The processor and word size that a file is for. The loader skips libraries of another kind.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Kind {
     class: u8,
     machine: u16,
@@ -209,7 +210,7 @@ impl Kind {
 }
 
 /// The dynamic linking information of a program or library.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Object {
     pub kind: Kind,
     /// The names of the libraries that it loads (`DT_NEEDED`).
@@ -229,23 +230,10 @@ pub(super) struct Object {
 
 /// Why a file cannot be read as the program it claims to be. The message reads well after "cannot ".
 #[derive(Debug, thiserror::Error)]
-pub enum ElfError {
-    /// The system cannot open or read the file.
-    #[error("read {}: {source}", path.display())]
-    Io {
-        /// The file.
-        path: PathBuf,
-        /// The system's error.
-        source: io::Error,
-    },
-    /// The file is damaged.
-    #[error("read {}: {source}", path.display())]
-    Format {
-        /// The file.
-        path: PathBuf,
-        /// What is wrong with the file.
-        source: object::Error,
-    },
+#[error("read {}: {source}", path.display())]
+pub struct ElfError {
+    path: PathBuf,
+    source: Box<dyn Error + Send + Sync>,
 }
 
 /// Reads a file; `None` if it is not an ELF file. Engines with symbols are large, so only the needed parts are read.
@@ -253,29 +241,29 @@ pub enum ElfError {
 /// # Errors
 /// [`ElfError`] if the file cannot be read or is damaged.
 pub(super) fn read_elf(path: &Path) -> Result<Option<Object>, ElfError> {
-    let io = |source| ElfError::Io {
+    try_read_elf(path).map_err(|source| ElfError {
         path: path.to_owned(),
         source,
-    };
-    let mut file = BufReader::new(flotilla_os::open(path).map_err(io)?);
+    })
+}
+
+fn try_read_elf(path: &Path) -> Result<Option<Object>, Box<dyn Error + Send + Sync>> {
+    let mut file = BufReader::new(flotilla_os::open(path)?);
     let mut start = [0; 5];
     match file.read_exact(&mut start) {
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
-        other => other.map_err(io)?,
+        other => other?,
     }
     let Some(&[class]) = start.strip_prefix(&ELFMAG) else {
         return Ok(None);
     };
-    file.rewind().map_err(io)?;
+    file.rewind()?;
     let cache = ReadCache::new(file);
     let object = match class {
         1 => parse::<FileHeader32<Endianness>, _>(&cache, class),
         _ => parse::<FileHeader64<Endianness>, _>(&cache, class),
     };
-    object.map(Some).map_err(|source| ElfError::Format {
-        path: path.to_owned(),
-        source,
-    })
+    Ok(Some(object?))
 }
 
 fn parse<'data, Elf, R>(data: R, class: u8) -> object::Result<Object>
@@ -292,12 +280,7 @@ where
             class,
             machine: header.e_machine(endian).0,
         },
-        needed: Vec::new(),
-        rpath: Vec::new(),
-        runpath: Vec::new(),
-        versions: Vec::new(),
-        defined: BTreeSet::new(),
-        level: 0,
+        ..Object::default()
     };
     let dynamic = sections.dynamic_table(endian, data)?;
     for entry in &dynamic {

@@ -48,15 +48,9 @@ impl StatCache {
     /// Reads the cache from a file. It is empty if the file does not exist or is damaged, which is logged as a warning.
     pub fn load(path: impl Into<PathBuf>) -> Self {
         let path = path.into();
-        let records = match sealed::read(&path, &MAGIC) {
-            Some(body) => body
-                .as_chunks::<RECORD_SIZE>()
-                .0
-                .iter()
-                .filter_map(|bytes| read(bytes))
-                .collect(),
-            None => Vec::new(),
-        };
+        let body = sealed::read(&path, &MAGIC).unwrap_or_default();
+        let (records, _) = body.as_chunks::<RECORD_SIZE>();
+        let records = records.iter().filter_map(|bytes| read(bytes)).collect();
         Self {
             path,
             records,

@@ -7,7 +7,7 @@ use std::sync::{Mutex, OnceLock};
 
 use flotilla_messages::inputs::Digest;
 use flotilla_os::files::FileStamp;
-use flotilla_os::{PathExt, unix_nanos};
+use flotilla_os::{PathExt, is_absent, unix_nanos};
 
 use super::ScanError;
 use super::file::{self, BUFFER, Content, Location, SMALL};
@@ -134,7 +134,7 @@ impl WatchedFile {
         match &found {
             Ok(meta) if last.stat == Some(FileStamp::from(meta)) => {}
             Ok(meta) => self.compare(FileStamp::from(meta), &mut last),
-            Err(error) if is_gone(error) => {
+            Err(error) if is_absent(error) => {
                 last.stat = None;
                 last.differs = true;
             }
@@ -172,7 +172,7 @@ impl WatchedFile {
         let differs = match (stat.size == self.first.size).then(|| self.read()) {
             Some(Ok(content)) => Some(content.digest) != self.original(),
             // A lack of descriptors, for example, says nothing about the content.
-            Some(Err(ScanError::Io { source, .. })) if !is_gone(&source) => {
+            Some(Err(ScanError::Io { source, .. })) if !is_absent(&source) => {
                 log::debug!("cannot read {}: {source}", self.path.display());
                 return;
             }
@@ -220,13 +220,6 @@ impl WatchedFile {
         let Content { digest, stat, .. } = read.ok()?;
         self.is_unwritten(stat).then_some(digest)
     }
-}
-
-fn is_gone(error: &io::Error) -> bool {
-    matches!(
-        error.kind(),
-        io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
-    )
 }
 
 #[cfg(test)]

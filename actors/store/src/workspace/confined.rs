@@ -1,7 +1,6 @@
 //! Access to directories and files by descriptors. Each is opened from the directory above it, never through a link.
 
 use std::fs::File;
-use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::Path;
 
@@ -23,10 +22,8 @@ pub(super) fn open_top(path: &Path) -> Result<OwnedFd, Errno> {
 
 /// Opens the directory at a path from `root`, one component at a time.
 pub(super) fn open_path(root: impl AsFd, path: &[u8]) -> Result<OwnedFd, Errno> {
-    let mut at = root
-        .as_fd()
-        .try_clone_to_owned()
-        .map_err(|error| from_io(&error))?;
+    // The copy must not take the number of a standard stream.
+    let mut at = rustix::io::fcntl_dupfd_cloexec(root, 3)?;
     for name in path
         .split(|byte| *byte == b'/')
         .filter(|name| !name.is_empty())
@@ -145,9 +142,4 @@ pub(super) fn put_link(
     }
     fs::symlinkat(target.as_bytes(), directory, name)?;
     Ok(there)
-}
-
-/// Returns the error number of an error of the standard library.
-fn from_io(error: &io::Error) -> Errno {
-    Errno::from_io_error(error).unwrap_or(Errno::IO)
 }

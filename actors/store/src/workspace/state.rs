@@ -50,14 +50,8 @@ pub(super) struct FileTable(pub BTreeMap<Vec<u8>, Files>);
 impl FileTable {
     /// Reads the state. It is empty if the file is missing, damaged or from another boot.
     pub fn load(path: &Path, boot: &str) -> Self {
-        let Some(body) = sealed::read(path, &MAGIC) else {
-            return Self::default();
-        };
-        let mut body = &body[..];
-        match Self::read(&mut body, boot) {
-            Some(state) if body.is_empty() => state,
-            _ => Self::default(),
-        }
+        let body = sealed::read(path, &MAGIC).unwrap_or_default();
+        Self::read(&mut &body[..], boot).unwrap_or_default()
     }
 
     pub fn save(&self, path: &Path, boot: &str) -> io::Result<()> {

@@ -10,9 +10,9 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
+use std::io;
 use std::sync::{Mutex, TryLockError};
 use std::time::{Duration, Instant};
-use std::{fmt, io};
 
 use flotilla_messages::output::MAX_LEFT_BEHIND;
 use flotilla_messages::untrusted::NAME;
@@ -43,6 +43,7 @@ const LAST_SCAN_TIMEOUT: Duration = Duration::from_secs(3);
 const DYING: Duration = Duration::from_millis(50);
 
 /// The orphans of one run, and the means to end them.
+#[derive(Debug)]
 pub struct Orphans {
     needle: Vec<u8>,
     /// The main thread's list of children.
@@ -56,20 +57,12 @@ pub struct Orphans {
 }
 
 /// What the last scan left running.
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Settled {
     /// The list of children, in the kernel's format.
     list: Vec<u8>,
     /// The running leases that some of these children belong to.
     of: BTreeSet<LeaseId>,
-}
-
-impl fmt::Debug for Orphans {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Orphans")
-            .field("spared", &self.spared)
-            .finish_non_exhaustive()
-    }
 }
 
 impl Orphans {
@@ -83,14 +76,13 @@ impl Orphans {
         let spared: Vec<Pid> = pids(&list(&children)?).collect();
         set_child_subreaper(Some(own))?;
         let all_ours = spared.is_empty() && own != Pid::INIT;
-        let this = Self {
+        Ok(Self {
             needle: run.needle(),
             children,
             spared,
             all_ours,
             settled: Mutex::default(),
-        };
-        Ok(this)
+        })
     }
 
     /// Spares orphans without the run's marker: launchers may leave processes that must go on, such as ssh's ControlMaster.

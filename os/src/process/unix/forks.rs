@@ -71,7 +71,7 @@ impl ForkServer {
     /// This process has threads, the system cannot fork, or the worker has left. In the fork: the server has ended.
     pub fn fork(mut self) -> io::Result<Option<Self>> {
         let server = getpid();
-        let Forked::Parent(raw) = fork()? else {
+        let Some(child) = fork()? else {
             // If the server is killed before it has sent this process's id, the worker cannot end this process.
             let _ = follow_parent(Signal::KILL);
             if getppid() != Some(server) {
@@ -81,10 +81,9 @@ impl ForkServer {
             let _ = setpgid(None, None);
             return Ok(None);
         };
-        let child = Pid::from_raw(raw).ok_or(io::ErrorKind::InvalidData)?;
         // This fails if the fork has ended already.
         let _ = setpgid(Some(child), Some(child));
-        self.socket.write_all(&raw.to_ne_bytes())?;
+        self.socket.write_all(&child.as_raw_pid().to_ne_bytes())?;
         let ended = retry_on_intr(|| {
             waitid(
                 WaitId::Pid(child),
@@ -154,21 +153,13 @@ impl EndWatch for ForkEnd<'_> {
     }
 }
 
-/// The process in which [`fork`] has returned.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Forked {
-    /// The one that called it. The number is the process id of the child.
-    Parent(i32),
-    /// The new one.
-    Child,
-}
-
-/// Makes a copy of this process, which may go on to run any code.
+/// Makes a copy of this process, which may go on to run any code. Returns the child's id in the parent, and `None`
+/// in the child.
 ///
 /// # Errors
 /// The system cannot fork, or this process may have other threads. The child would lack them, and would find their
 /// locks held and their data half changed. Only Linux with `/proc` tells the number of threads.
-fn fork() -> io::Result<Forked> {
+fn fork() -> io::Result<Option<Pid>> {
     // The directory has two links of its own, and one for each thread. Unlike a listing, that is read in one step.
     if fs::metadata("/proc/self/task")?.nlink() != 3 {
         return Err(io::Error::other(
@@ -179,8 +170,7 @@ fn fork() -> io::Result<Forked> {
     // started it. So the child is a whole copy of the process.
     match unsafe { libc::fork() } {
         -1 => Err(io::Error::last_os_error()),
-        0 => Ok(Forked::Child),
-        child => Ok(Forked::Parent(child)),
+        child => Ok(Pid::from_raw(child)),
     }
 }
 

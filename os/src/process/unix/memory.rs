@@ -36,7 +36,11 @@ pub(super) struct Meter {
 impl Meter {
     /// Creates the meter of a process that was started at `begun`. Nothing is read unless `wanted`.
     pub(super) fn new(pid: Pid, begun: Instant, wanted: bool) -> Self {
-        let source = wanted.then(|| MemorySource::new(pid));
+        let source = wanted.then_some(MemorySource {
+            pid,
+            file: None,
+            useful: true,
+        });
         let seen = Memory::default();
         Self {
             source,
@@ -49,7 +53,7 @@ impl Meter {
 
     /// Returns the time until the next reading; `None` if none is planned.
     pub(super) fn rest(&self, now: Instant) -> Option<Duration> {
-        let useful = self.source.as_ref().is_some_and(MemorySource::is_useful);
+        let useful = self.source.as_ref().is_some_and(|source| source.useful);
         useful.then(|| self.next.saturating_duration_since(now))
     }
 
@@ -87,18 +91,6 @@ struct MemorySource {
 }
 
 impl MemorySource {
-    fn new(pid: Pid) -> Self {
-        Self {
-            pid,
-            file: None,
-            useful: true,
-        }
-    }
-
-    fn is_useful(&self) -> bool {
-        self.useful
-    }
-
     /// Returns the peak values that the kernel has recorded; `None` if the process has ended.
     fn read(&mut self, buffer: &mut [u8]) -> Option<Memory> {
         let found = self.try_read(buffer);
@@ -199,13 +191,17 @@ mod tests {
 
     #[test]
     fn this_process_takes_something() {
-        let mut source = MemorySource::new(rustix::process::getpid());
+        let mut source = MemorySource {
+            pid: rustix::process::getpid(),
+            file: None,
+            useful: true,
+        };
         let found = source.read(&mut [0; 4096]).unwrap();
         assert!(
             found.max_rss > 1 << 20 && found.max_vms >= found.max_rss,
             "{found:?}"
         );
         assert_eq!(source.read(&mut [0; 20]), None, "cut before the lines");
-        assert!(!source.is_useful());
+        assert!(!source.useful);
     }
 }

@@ -111,26 +111,18 @@ impl ReaperGuard {
             return Ok(());
         };
         let until = Instant::now() + patience;
-        let mut reported = 0;
         loop {
             let rest = until.saturating_duration_since(Instant::now());
             let timeout = Timespec::try_from(rest).ok();
             let mut list = [PollFd::new(&report, PollFlags::IN)];
             match poll(&mut list, timeout.as_ref()) {
-                Ok(0) => break,
-                Ok(_) => {
-                    reported = report.read(&mut [0]).unwrap_or(0);
-                    break;
-                }
+                Ok(1..) if report.read(&mut [0]).is_ok_and(|count| count == 1) => return Ok(()),
+                Ok(_) => break,
                 Err(_) if rest.is_zero() => break,
                 Err(_) => {}
             }
         }
-        if reported == 1 {
-            Ok(())
-        } else {
-            Err(ReaperError::Silent(patience))
-        }
+        Err(ReaperError::Silent(patience))
     }
 
     /// Changes the terminal's modes for this run, if it is in the foreground, and returns the keys that were typed since

@@ -421,23 +421,29 @@ enum Phase {
 }
 
 impl Phase {
-    /// Returns the signal to the group and the next phase, once this phase's time has passed.
-    fn overdue(self, now: Instant, Limits { grace, abort, .. }: Limits) -> Option<(Signal, Self)> {
-        let killed = (
+    /// Returns the signal that kills the process, and the phase that follows.
+    fn kill(now: Instant) -> (Signal, Self) {
+        (
             Signal::KILL,
             Self::Killed {
                 until: now + PATIENCE,
             },
-        );
+        )
+    }
+
+    /// Returns the signal to the group and the next phase, once this phase's time has passed.
+    fn overdue(self, now: Instant, Limits { grace, abort, .. }: Limits) -> Option<(Signal, Self)> {
         match self {
             Self::Running {
                 deadline: Some(deadline),
             } if now >= deadline => {
                 let until = grace.and_then(|grace| now.checked_add(grace));
                 let signal = if abort { Signal::ABORT } else { Signal::TERM };
-                Some(until.map_or(killed, |until| (signal, Self::Terminating { until })))
+                Some(until.map_or(Self::kill(now), |until| {
+                    (signal, Self::Terminating { until })
+                }))
             }
-            Self::Terminating { until } if now >= until => Some(killed),
+            Self::Terminating { until } if now >= until => Some(Self::kill(now)),
             _ => None,
         }
     }
@@ -448,12 +454,9 @@ impl Phase {
             (StopStage::Terminate, Self::Running { .. }) => {
                 Some((Signal::TERM, Self::Terminating { until: now + GRACE }))
             }
-            (StopStage::Kill, Self::Running { .. } | Self::Terminating { .. }) => Some((
-                Signal::KILL,
-                Self::Killed {
-                    until: now + PATIENCE,
-                },
-            )),
+            (StopStage::Kill, Self::Running { .. } | Self::Terminating { .. }) => {
+                Some(Self::kill(now))
+            }
             _ => None,
         }
     }
