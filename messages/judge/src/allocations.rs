@@ -5,8 +5,8 @@ use flotilla_messages::{Judgement, Outcome, Output};
 
 use crate::judging::{PASS, because};
 use crate::line_reader::LineJudge;
-use crate::printed::TooLong;
-use crate::text::quoted;
+use crate::printed::{CheckResult, TooLong};
+use crate::text::quoted_or_nothing;
 
 /// The number of runs after which a test counts as predictable.
 const RUNS: u32 = 3;
@@ -37,7 +37,7 @@ impl Allocations {
     pub(super) fn next(
         &mut self,
         output: &Output,
-        hash: impl FnOnce() -> Result<Option<String>, TooLong>,
+        hash: impl FnOnce() -> CheckResult,
     ) -> Option<Judgement> {
         self.runs += 1;
         if output.timed_out {
@@ -63,8 +63,8 @@ impl Allocations {
             let why = format!(
                 "run {} printed {}, the one before {}",
                 self.runs,
-                quoted(found.as_deref()),
-                quoted(self.last.as_deref())
+                quoted_or_nothing(found.as_deref()),
+                quoted_or_nothing(self.last.as_deref())
             );
             return Some(because(Outcome::Fail, why));
         }
@@ -91,14 +91,11 @@ impl LineJudge for LastHash {
     }
 
     /// The line, instead of what is wrong with it.
-    fn finish(self: Box<Self>) -> Result<Option<String>, TooLong> {
-        match *self {
-            Self {
-                line: Some(_),
-                whole: false,
-            } => Err(TooLong("a hash of allocations is too long".into())),
-            Self { line, .. } => Ok(line),
+    fn finish(self: Box<Self>) -> CheckResult {
+        if self.line.is_some() && !self.whole {
+            return Err(TooLong("a hash of allocations is too long".into()));
         }
+        Ok(self.line)
     }
 }
 

@@ -7,7 +7,7 @@ use flotilla_messages::{Captured, Checks, Exit, ExitRule, Output, Patterns, Stre
 use regex::Regex;
 
 use crate::crash::{is_abort, is_violent};
-use crate::printed::{Printed, TooLong};
+use crate::printed::{CheckResult, Printed};
 use crate::regexes::{Anchors, RegexCache};
 use crate::search::First;
 use crate::text::quoted;
@@ -86,10 +86,10 @@ pub(super) fn failure(
     output: &Output,
     stdout: &Printed<'_>,
     stderr: &Printed<'_>,
-    difference: impl FnOnce() -> Result<Option<String>, TooLong>,
+    difference: impl FnOnce() -> CheckResult,
     checks: &Checks,
     regexes: &RegexCache,
-) -> Result<Option<String>, TooLong> {
+) -> CheckResult {
     // With TAP, the right exit code depends on the subtests.
     if checks.tap.is_none()
         && let Some(why) = exit_failure(output.exit, checks.exit)
@@ -145,7 +145,7 @@ fn pattern_failure(
     printed: &Printed<'_>,
     checks: &Checks,
     regexes: &RegexCache,
-) -> Result<Option<String>, TooLong> {
+) -> CheckResult {
     let what = stream.name();
     let patterns = patterns(checks, stream);
     let unusable =
@@ -162,8 +162,7 @@ fn pattern_failure(
             Ok(regex) if printed.matches(&regex)? => {
                 let found = printed.first(&regex).ok().flatten();
                 // The match may be too long to be shown.
-                let found =
-                    found.and_then(|found| Some(quoted(Some(found.captures.get(0)?.as_str()))));
+                let found = found.map(|found| quoted(found.captures.get_match().as_str()));
                 let found = found.unwrap_or_else(|| "a long text".into());
                 return Ok(Some(format!(
                     "{what} contains {found}, which {pattern:?} forbids"
@@ -183,7 +182,7 @@ pub(super) fn skip_reason<'t>(
     stderr: &Printed<'t>,
     checks: &Checks,
     regexes: &RegexCache,
-) -> Result<Option<String>, TooLong> {
+) -> CheckResult {
     if let Some(code) = checks.skip.exit_code
         && output.exit == Exit::Code(code)
     {

@@ -5,6 +5,7 @@
 //! difference, comments of the expected file and ignored output are left out, and line numbers agree with those in
 //! the judge's explanation.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::ops::Range;
 
@@ -44,60 +45,57 @@ pub fn difference(
     let expected = expected?;
     let captured = &output.stdout;
     let (beginning, _) = captured.parts();
-    let node_output = match judge {
-        Judge::Node(node) => node
-            .template
-            .as_ref()
-            .and_then(|rules| Some((rules, node::compared_text(rules, output)?))),
-        _ => None,
-    };
-    let (wanted, actual) = match judge {
-        Judge::Node(_) => {
-            let (rules, text) = node_output.as_ref()?;
-            (
-                node::expected_lines(expected).collect(),
-                node::compared_lines(rules, text).collect(),
-            )
+    let node_text;
+    let compared = match judge {
+        Judge::Node(node) => {
+            let rules = node.template.as_ref()?;
+            node_text = node::compared_text(rules, output)?;
+            let wanted = decoded(node::expected_lines(expected));
+            let actual = decoded(node::compared_lines(rules, &node_text));
+            Compared::by_template(wanted, actual, &|line| node::line_pattern(rules, line).ok())
         }
-        Judge::Template { rules, .. } => {
-            let actual = split_lines(beginning).filter(|line| !template::is_ignored(line, rules));
-            (
-                template::expected_lines(expected).collect(),
-                actual.collect(),
-            )
+        Judge::Template {
+            basename, rules, ..
+        } => {
+            let wanted = decoded(template::expected_lines(expected));
+            let actual =
+                decoded(split_lines(beginning).filter(|line| !template::is_ignored(line, rules)));
+            Compared::by_template(wanted, actual, &|line| {
+                template::pattern(line, basename, rules).ok()
+            })
         }
         Judge::Lines { .. } => {
             let rules = lines::Rules::from_judge(judge)?;
             let wanted: Vec<&[u8]> = lines::expected_lines(expected, rules).collect();
             let actual = lines::actual_lines(beginning, &wanted, rules)?;
-            (wanted, actual)
+            Compared::by_text(decoded(wanted), decoded(actual))
         }
-        Judge::GrokDump => (
-            split_lines(expected).collect(),
-            split_lines(beginning).collect(),
+        Judge::GrokDump => Compared::by_text(
+            decoded(split_lines(expected)),
+            decoded(split_lines(beginning)),
         ),
         _ => return None,
     };
-    // V8 takes bytes that are not UTF-8 for equal.
-    let [wanted, actual] = [wanted, actual]
-        .map(|lines| Vec::from_iter(lines.into_iter().map(String::from_utf8_lossy)));
-    let [wanted, actual] =
-        [&wanted, &actual].map(|lines| lines.iter().map(AsRef::as_ref).collect());
-    let compared = match (judge, &node_output) {
-        (
-            Judge::Template {
-                basename, rules, ..
-            },
-            _,
-        ) => Compared::by_template(wanted, actual, &|line| {
-            template::pattern(line, basename, rules).ok()
-        }),
-        (_, Some((rules, _))) => {
-            Compared::by_template(wanted, actual, &|line| node::line_pattern(rules, line).ok())
-        }
-        _ => Compared::by_text(wanted, actual),
-    };
     compared.unified_unless_cut(captured, file, "<actual>")
+}
+
+/// The lines of one side, as text.
+type Lines<'a> = Vec<Cow<'a, str>>;
+
+/// Decodes lines lossily, because V8 takes bytes that are not UTF-8 for equal.
+fn decoded<'a>(lines: impl IntoIterator<Item = &'a [u8]>) -> Lines<'a> {
+    lines.into_iter().map(String::from_utf8_lossy).collect()
+}
+
+/// Numbers the lines, so that equal lines have equal numbers. All numbers are less than the count of lines.
+fn line_ids<'a>(lines: impl IntoIterator<Item = &'a Cow<'a, str>>) -> Vec<usize> {
+    let mut known = HashMap::new();
+    let mut ids = Vec::new();
+    for line in lines {
+        let next = known.len();
+        ids.push(*known.entry(line).or_insert(next));
+    }
+    ids
 }
 
 /// Returns the difference for the first stream of a custom suite's test that has one.
@@ -125,16 +123,14 @@ fn golden_difference(
             let lines = golden::compared_lines(text, golden.by == CompareBy::Lines);
             Vec::from_iter(lines.into_iter().map(with_bytes_shown))
         });
-        let [wanted, actual] =
-            [&wanted, &actual].map(|lines| lines.iter().map(AsRef::as_ref).collect());
         Compared::by_text(wanted, actual).unified_unless_cut(captured, file, name)
     })
 }
 
 /// The lines of both sides, with ids that are equal for lines that count as equal.
 struct Compared<'a> {
-    wanted: Vec<&'a str>,
-    actual: Vec<&'a str>,
+    wanted: Lines<'a>,
+    actual: Lines<'a>,
     wanted_ids: Vec<usize>,
     actual_ids: Vec<usize>,
     /// Number of lines left out at the beginning of both sides.
@@ -145,20 +141,15 @@ struct Compared<'a> {
 
 impl<'a> Compared<'a> {
     /// Lines are equal if their texts are.
-    fn by_text(mut wanted: Vec<&'a str>, mut actual: Vec<&'a str>) -> Self {
+    fn by_text(mut wanted: Lines<'a>, mut actual: Lines<'a>) -> Self {
         let alike = wanted
             .iter()
             .zip(&actual)
             .take_while(|(one, other)| one == other)
             .count();
         let (skipped, cut) = trim(&mut wanted, &mut actual, alike);
-        let mut known = HashMap::new();
-        let mut number = |line: &&'a str| {
-            let next = known.len();
-            *known.entry(*line).or_insert(next)
-        };
-        let wanted_ids = wanted.iter().map(&mut number).collect();
-        let actual_ids = actual.iter().map(&mut number).collect();
+        let mut wanted_ids = line_ids(wanted.iter().chain(&actual));
+        let actual_ids = wanted_ids.split_off(wanted.len());
         Self {
             wanted,
             actual,
@@ -171,8 +162,8 @@ impl<'a> Compared<'a> {
 
     /// A line is equal to the template line that it matches, to the nearest one if there are several.
     fn by_template(
-        mut wanted: Vec<&'a str>,
-        mut actual: Vec<&'a str>,
+        mut wanted: Lines<'a>,
+        mut actual: Lines<'a>,
         pattern: &dyn Fn(&str) -> Option<Regex>,
     ) -> Self {
         let fits = |line: &str, template: &str| {
@@ -187,29 +178,22 @@ impl<'a> Compared<'a> {
         // A diff needs to know which lines are equal, but one template line matches many texts. So each template line gets
         // an id, and a line of output takes the id of the nearest template line that it matches. The diff compares ids.
         let patterns: Vec<_> = wanted.iter().map(|line| pattern(line)).collect();
-        let mut known = HashMap::new();
-        let wanted_ids: Vec<usize> = wanted
-            .iter()
-            .map(|line| {
-                let next = known.len();
-                *known.entry(*line).or_insert(next)
-            })
-            .collect();
+        let wanted_ids = line_ids(&wanted);
         let fits = |line: &str, at: usize| {
             patterns
                 .get(at)
                 .and_then(Option::as_ref)
                 .is_some_and(|pattern| pattern.is_match(line))
         };
-        let number = |(at, line): (usize, &&'a str)| {
-            let near = (0..=MAX_LINE_DISTANCE)
+        let number = |(at, line): (usize, &Cow<'_, str>)| {
+            let mut near = (0..=MAX_LINE_DISTANCE)
                 .flat_map(|away| [at.checked_add(away), at.checked_sub(away)])
                 .flatten();
-            let found = near.into_iter().find(|place| fits(line, *place));
+            let found = near.find(|place| fits(line, *place));
             // Matches no template line: gets an id of its own, above all those of the template.
             found
                 .and_then(|place| wanted_ids.get(place).copied())
-                .unwrap_or(known.len() + at)
+                .unwrap_or(wanted.len() + at)
         };
         let actual_ids = actual.iter().enumerate().map(number).collect();
         Self {
@@ -296,7 +280,7 @@ impl<'a> Compared<'a> {
 
 /// Drops the equal lines at the beginning except for the context, and the lines above the limit at the end. Returns
 /// how many it dropped at the beginning, and whether it dropped any at the end.
-fn trim<'a>(wanted: &mut Vec<&'a str>, actual: &mut Vec<&'a str>, alike: usize) -> (usize, bool) {
+fn trim<'a>(wanted: &mut Lines<'a>, actual: &mut Lines<'a>, alike: usize) -> (usize, bool) {
     let skipped = alike.saturating_sub(CONTEXT_LINES);
     let mut cut = false;
     for side in [wanted, actual] {
@@ -309,13 +293,13 @@ fn trim<'a>(wanted: &mut Vec<&'a str>, actual: &mut Vec<&'a str>, alike: usize) 
 
 /// Returns lines after their sign: shortened, and without control characters, which could change the terminal's state. A
 /// line that leaves its counterpart in `others` only after its shown part begins shortly before that place.
-fn signed_lines(sign: char, lines: &[&str], others: &[&str]) -> Vec<String> {
+fn signed_lines(sign: char, lines: &[Cow<'_, str>], others: &[Cow<'_, str>]) -> Vec<String> {
     let mut signed = Vec::new();
     for (index, line) in lines.iter().enumerate() {
-        let other = others.get(index).copied().unwrap_or_default();
+        let other = others.get(index).map_or("", AsRef::as_ref);
         let pairs = line.chars().zip(other.chars());
         let alike = pairs.take_while(|(one, other)| one == other).count();
-        let mut shown = (*line).to_owned();
+        let mut shown = line.to_string();
         if alike + CONTEXT_CHARS > SHOWN_CHARS {
             let rest = String::from_iter(line.chars().skip(alike - CONTEXT_CHARS));
             shown = format!("...{rest}");

@@ -6,9 +6,9 @@ use flotilla_messages::Exit;
 use regex::Regex;
 
 use crate::judging::exit_failure;
-use crate::printed::{Printed, TooLong};
+use crate::printed::{CheckResult, Printed};
 use crate::search::First;
-use crate::text::{constant_regex, quoted};
+use crate::text::{constant_regex, quoted_or_nothing};
 
 /// `somefile:somelinenumber: someerror[: sometext]`; the file may begin with a drive letter.
 pub(super) static REPORT: LazyLock<Regex> =
@@ -26,7 +26,7 @@ pub(super) fn failure(
     stdout: &Printed<'_>,
     expected: Option<&str>,
     must_complete: bool,
-) -> Result<Option<String>, TooLong> {
+) -> CheckResult {
     if let Some(expected) = expected {
         let found = stdout.first(&REPORT)?;
         if let Some(file) = found.as_ref().and_then(broken_harness) {
@@ -42,7 +42,7 @@ pub(super) fn failure(
         if reported != Some(expected) {
             return Ok(Some(format!(
                 "the output reports {}, expected {expected}",
-                quoted(reported)
+                quoted_or_nothing(reported)
             )));
         }
     }

@@ -7,7 +7,7 @@ use regex::bytes::{Regex, RegexBuilder};
 
 use crate::filecheck;
 use crate::line_reader::{Comparison, LineEnds, LineJudge, LineReader};
-use crate::printed::{Printed, TooLong};
+use crate::printed::{CheckResult, Printed};
 use crate::search::MAX_COMPILED_BYTES;
 use crate::text::{rstrip, split_lines, with_any_line_end};
 
@@ -56,11 +56,7 @@ impl<'a> Golden<'a> {
     }
 
     /// Returns how the stream differs from the text, if it does.
-    pub(super) fn failure(
-        self,
-        checks: &Checks,
-        printed: &Printed<'_>,
-    ) -> Result<Option<String>, TooLong> {
+    pub(super) fn failure(self, checks: &Checks, printed: &Printed<'_>) -> CheckResult {
         if let Some(watched) = printed.watched()
             && !checks.compares_whole_text()
         {
@@ -162,7 +158,7 @@ impl LineJudge for ExpectedLines<'_> {
         self.compare(line);
     }
 
-    fn finish(self: Box<Self>) -> Result<Option<String>, TooLong> {
+    fn finish(self: Box<Self>) -> CheckResult {
         Ok(self.comparison.finish())
     }
 }

@@ -2,7 +2,7 @@
 //! gone, be plausible (V8 11.7).
 
 use crate::line_reader::{Comparison, LineJudge, WHOLE};
-use crate::printed::{Printed, TooLong};
+use crate::printed::{CheckResult, Printed};
 use crate::text::{quoted, same_text, split_lines};
 
 /// Compares the lines of stdout with those of the expected file.
@@ -19,7 +19,7 @@ impl LineJudge for DumpLines<'_> {
         self.0.line(line, |expected| Ok(same_text(line, expected)));
     }
 
-    fn finish(self: Box<Self>) -> Result<Option<String>, TooLong> {
+    fn finish(self: Box<Self>) -> CheckResult {
         Ok(self.0.finish())
     }
 }
@@ -30,19 +30,16 @@ pub(super) const NON_SHIPPING: &str = "generated from a non-shipping build";
 
 /// The first difference. `None` if the outputs are equal or the build is not a shipping build. The exit code does not
 /// count.
-pub(super) fn failure(
-    stdout: &Printed<'_>,
-    difference: Option<String>,
-) -> Result<Option<String>, TooLong> {
+pub(super) fn failure(stdout: &Printed<'_>, difference: Option<String>) -> CheckResult {
     if difference.is_none() || stdout.says(NON_SHIPPING)? {
         return Ok(None);
     }
-    let unknown = || Some("the output does not say which build it is from".into());
-    Ok(if stdout.says(SHIPPING)? {
-        difference
-    } else {
-        unknown()
-    })
+    if stdout.says(SHIPPING)? {
+        return Ok(difference);
+    }
+    Ok(Some(
+        "the output does not say which build it is from".into(),
+    ))
 }
 
 /// The minimum number of lines of a plausible output.
@@ -70,7 +67,7 @@ impl LineJudge for LineCount {
         self.0 += 1;
     }
 
-    fn finish(self: Box<Self>) -> Result<Option<String>, TooLong> {
+    fn finish(self: Box<Self>) -> CheckResult {
         let Self(lines) = *self;
         Ok((lines < MIN_LINES)
             .then(|| format!("the output has {lines} lines, expected {MIN_LINES} at least")))
@@ -78,10 +75,10 @@ impl LineJudge for LineCount {
 }
 
 /// The first of the required texts that the output lacks.
-pub(super) fn missing(stdout: &Printed<'_>) -> Result<Option<String>, TooLong> {
+pub(super) fn missing(stdout: &Printed<'_>) -> CheckResult {
     for text in REQUIRED_TEXTS {
         if !stdout.says(text)? {
-            return Ok(Some(format!("the output lacks {}", quoted(Some(text)))));
+            return Ok(Some(format!("the output lacks {}", quoted(text))));
         }
     }
     Ok(None)

@@ -1,7 +1,7 @@
 //! The lines of an output, given to a judge one by one and compared with expected ones. The output need not be in
 //! memory: it may come in pieces.
 
-use crate::printed::TooLong;
+use crate::printed::CheckResult;
 use crate::template::TemplateError;
 use crate::text::{is_space, quoted_bytes};
 
@@ -15,7 +15,7 @@ pub(super) trait LineJudge {
     fn line(&mut self, line: &[u8], whole: bool);
 
     /// What is wrong with the lines, if anything is.
-    fn finish(self: Box<Self>) -> Result<Option<String>, TooLong>;
+    fn finish(self: Box<Self>) -> CheckResult;
 }
 
 /// Where lines end.
@@ -79,7 +79,7 @@ impl<'a> LineReader<'a> {
     }
 
     /// Judges the lines after the last piece.
-    pub(super) fn finish(mut self) -> Result<Option<String>, TooLong> {
+    pub(super) fn finish(mut self) -> CheckResult {
         if !self.begun.is_empty() || self.ends == LineEnds::Newline {
             self.judge.line(&self.begun, self.whole);
         }
@@ -87,7 +87,7 @@ impl<'a> LineReader<'a> {
     }
 
     /// Judges an output that is in memory.
-    pub(super) fn judge(mut self, output: &[u8]) -> Result<Option<String>, TooLong> {
+    pub(super) fn judge(mut self, output: &[u8]) -> CheckResult {
         self.limit = usize::MAX;
         self.read(output);
         self.finish()
@@ -198,9 +198,9 @@ impl<'a> Comparison<'a> {
 
     fn described(&self, line: &[u8], expected: Option<&[u8]>) -> String {
         let Self { what, number, .. } = self;
-        let line = quoted_bytes(Some(line));
+        let line = quoted_bytes(line);
         match expected {
-            Some(_) => format!(
+            Some(expected) => format!(
                 "line {number} of {what} is {line}, expected {}",
                 quoted_bytes(expected)
             ),
@@ -211,7 +211,7 @@ impl<'a> Comparison<'a> {
     /// Describes the end of an output that lacks the line `expected`.
     fn ended(&mut self, expected: &[u8]) -> String {
         let Self { what, number, .. } = *self;
-        let line = quoted_bytes(Some(expected));
+        let line = quoted_bytes(expected);
         match number {
             // Only texts that are compared exactly have such a line.
             _ if expected.is_empty() && self.expected.next().is_none() => {
@@ -243,7 +243,7 @@ mod tests {
             self.0.push((line.to_owned(), whole));
         }
 
-        fn finish(self: Box<Self>) -> Result<Option<String>, TooLong> {
+        fn finish(self: Box<Self>) -> CheckResult {
             Ok(Some(format!("{:?}", self.0)))
         }
     }

@@ -3,7 +3,7 @@
 use flotilla_messages::Judge;
 
 use crate::line_reader::{Comparison, LineJudge, WHOLE};
-use crate::printed::TooLong;
+use crate::printed::CheckResult;
 use crate::text::{same_text, split_lines, strip};
 
 /// The rules that differ between suites and V8 versions.
@@ -93,7 +93,7 @@ impl LineJudge for BlockLines<'_> {
         }
     }
 
-    fn finish(self: Box<Self>) -> Result<Option<String>, TooLong> {
+    fn finish(self: Box<Self>) -> CheckResult {
         Ok(if self.separators == 0 {
             self.comparison.finish()
         } else {

@@ -8,7 +8,7 @@ use regex::Regex;
 
 use crate::judging::exit_failure;
 use crate::line_reader::{Comparison, WHOLE};
-use crate::printed::{Printed, TooLong};
+use crate::printed::{CheckResult, Printed, TooLong};
 use crate::template::{TemplateError, interpolate, wildcards};
 use crate::text::{constant_regex, quoted, rstrip, split_lines, strip};
 
@@ -50,7 +50,7 @@ pub(super) fn failure(
     output: &Output,
     stdout: &Printed<'_>,
     expected: &[u8],
-) -> Result<Option<String>, TooLong> {
+) -> CheckResult {
     let Some(template) = &judge.template else {
         return match exit_failure(output.exit) {
             Some(why) => Ok(Some(why)),
@@ -69,14 +69,14 @@ pub(super) fn failure(
     Ok(comparison.finish())
 }
 
-fn deopt(judge: &NodeJudge, stdout: &Printed<'_>) -> Result<Option<String>, TooLong> {
+fn deopt(judge: &NodeJudge, stdout: &Printed<'_>) -> CheckResult {
     if !judge.forbids_deopts {
         return Ok(None);
     }
     let line = stdout
         .first(&DEOPT)?
         .and_then(|found| found.captures.get(0));
-    Ok(line.map(|line| format!("printed {}", quoted(Some(line.as_str())))))
+    Ok(line.map(|line| format!("printed {}", quoted(line.as_str()))))
 }
 
 /// The text that is compared; `None` if only a part of the output was kept.

@@ -27,7 +27,7 @@ pub(super) struct Printed<'t> {
 /// What was learned from a stream while it was read.
 pub(super) struct Watched {
     /// The result of judging its lines.
-    pub(super) lines: Result<Option<String>, TooLong>,
+    pub(super) lines: CheckResult,
     pub(super) searches: Searches,
     /// Whether it has the word that the judge looks for.
     pub(super) has_word: bool,
@@ -120,6 +120,9 @@ impl<'t> Printed<'t> {
 #[error("the output is too long to be judged: {0}; --max-output=0 keeps all of it")]
 pub(super) struct TooLong(pub(super) String);
 
+/// The result of a check of the output: why the test fails, or `None` if it passes the check.
+pub(super) type CheckResult = Result<Option<String>, TooLong>;
+
 /// Watches one stream for a judge.
 pub(super) struct Watcher<'a> {
     lines: Option<LineReader<'a>>,
@@ -187,35 +190,26 @@ pub(super) fn line_reader<'a>(
     expected: &'a [u8],
     stream: Stream,
 ) -> Option<LineReader<'a>> {
-    let (judge, ends): (Box<dyn LineJudge + 'a>, _) = match judge {
+    let judge: Box<dyn LineJudge + 'a> = match judge {
         Judge::Checks(checks) if checks.compares_whole_text() => return None,
         Judge::Checks(checks) => return Golden::new(checks, expected, stream).map(Golden::reader),
         _ if stream == Stream::Stderr => return None,
         Judge::Template {
             basename, rules, ..
-        } => (
-            Box::new(template::TemplateLines::new(expected, basename, rules)),
-            LineEnds::Python,
-        ),
-        Judge::Lines { .. } => (
-            Box::new(lines::BlockLines::new(
-                expected,
-                lines::Rules::from_judge(judge)?,
-            )),
-            LineEnds::Python,
-        ),
-        Judge::GrokDump => (
-            Box::new(grokdump::DumpLines::new(expected)),
-            LineEnds::Python,
-        ),
-        Judge::PlausibleGrokDump => (Box::<grokdump::LineCount>::default(), LineEnds::Python),
+        } => Box::new(template::TemplateLines::new(expected, basename, rules)),
+        Judge::Lines { .. } => Box::new(lines::BlockLines::new(
+            expected,
+            lines::Rules::from_judge(judge)?,
+        )),
+        Judge::GrokDump => Box::new(grokdump::DumpLines::new(expected)),
+        Judge::PlausibleGrokDump => Box::<grokdump::LineCount>::default(),
         Judge::Test262 {
             asynchronous: true, ..
-        } => (Box::<test262::Completion>::default(), LineEnds::Python),
-        Judge::Allocations { .. } => (Box::<allocations::LastHash>::default(), LineEnds::Python),
+        } => Box::<test262::Completion>::default(),
+        Judge::Allocations { .. } => Box::<allocations::LastHash>::default(),
         _ => return None,
     };
-    Some(LineReader::new(judge, ends, expected))
+    Some(LineReader::new(judge, LineEnds::Python, expected))
 }
 
 /// All texts and patterns that the judge looks for in the stream, as regular expressions.

@@ -96,8 +96,7 @@ impl Searches {
         // The automaton knows only where the match ends. `regex` finds its start and its groups in the text that was kept
         // around that place. It finds no match with that end if the start lies before the kept text.
         let found = search.excerpt.as_ref().and_then(|(text, end)| {
-            let ends_there =
-                |found: &Captures<'_>| found.get(0).is_some_and(|whole| whole.end() == *end);
+            let ends_there = |found: &Captures<'_>| found.get_match().end() == *end;
             Some(First {
                 captures: regex.captures_iter(text).find(ends_there)?,
                 text,
@@ -220,8 +219,8 @@ impl Search {
         if self.status == Status::Open
             && let Some(window) = &mut self.window
         {
-            let found = window.finish();
-            if window.may_have_missed() {
+            let found = window.search(true).ok();
+            if window.may_have_missed {
                 self.status = Status::Unreadable;
             }
             self.found(found, end);
@@ -283,6 +282,7 @@ struct WindowSearch {
     alphabet: Option<[bool; 128]>,
     /// The number of bytes since the last one that no match can contain, and whether that ever reached [`BEFORE`].
     stretch: usize,
+    /// Whether the text had room for a match that is too long to be found.
     may_have_missed: bool,
 }
 
@@ -315,11 +315,6 @@ impl WindowSearch {
         };
         search.measure(text);
         Some(search)
-    }
-
-    /// Whether the text had room for a match that is too long to be found.
-    fn may_have_missed(&self) -> bool {
-        self.may_have_missed
     }
 
     fn measure(&mut self, piece: &str) {
@@ -367,11 +362,6 @@ impl WindowSearch {
         }
         self.searched = self.text.len();
         None
-    }
-
-    /// Ends the text, and returns the first match if there is one.
-    fn finish(&mut self) -> Option<(String, usize)> {
-        self.search(true).ok()
     }
 
     /// Returns the first match, or where one may begin that is not settled.
@@ -459,7 +449,7 @@ mod tests {
         let found = pieces
             .iter()
             .find_map(|piece| search.read(piece))
-            .or_else(|| search.finish())?;
+            .or_else(|| search.search(true).ok())?;
         let (text, end) = &found;
         let regex = Regex::new(pattern).unwrap();
         regex

@@ -5,14 +5,14 @@ use regex::Regex;
 
 use crate::judging::exit_failure;
 use crate::line_reader::{Comparison, LineJudge, WHOLE};
-use crate::printed::TooLong;
+use crate::printed::{CheckResult, TooLong};
 use crate::text::{quoted, rstrip, strip};
 
 /// Why a line of a template cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum TemplateError {
     /// The line has a `%` that means nothing.
-    #[error("'%' must be doubled or begin %(basename)s, in {}", quoted(Some(.0)))]
+    #[error("'%' must be doubled or begin %(basename)s, in {}", quoted(.0))]
     LonePercent(String),
     /// The line is too long for a regular expression.
     #[error("cannot be made a pattern: {0}")]
@@ -71,7 +71,7 @@ impl LineJudge for TemplateLines<'_> {
         }
     }
 
-    fn finish(self: Box<Self>) -> Result<Option<String>, TooLong> {
+    fn finish(self: Box<Self>) -> CheckResult {
         match self.too_long {
             Some(number) => Err(TooLong(format!(
                 "its line {number} is too long for a template"

@@ -8,7 +8,7 @@ use regex::Regex;
 
 use crate::judging::exit_failure;
 use crate::line_reader::LineJudge;
-use crate::printed::{Printed, TooLong};
+use crate::printed::{CheckResult, Printed, TooLong};
 use crate::regexes::{Anchors, RegexCache};
 use crate::search::First;
 use crate::text::{constant_regex, quoted};
@@ -181,11 +181,11 @@ pub(super) fn failure<'t>(
     exit: Exit,
     stdout: &Printed<'t>,
     stderr: &Printed<'t>,
-    completion: impl FnOnce() -> Result<Option<String>, TooLong>,
+    completion: impl FnOnce() -> CheckResult,
     negative: Option<&Negative>,
     host: HostPatterns<'_>,
     harness: HarnessReport,
-) -> Result<Option<String>, TooLong> {
+) -> CheckResult {
     let ended_normally = || match negative {
         Some(Negative { phase, kind }) => Ok(Some(format!(
             "expected a {kind} (phase {phase}), but it ended without an error"
@@ -246,7 +246,7 @@ pub fn shows_cause(judge: &Judge, output: &Output, regexes: &RegexCache) -> bool
 }
 
 /// Why a test that must mark its end fails, if the mark is missing.
-pub(super) fn early_end(exit: Exit, stdout: &Printed<'_>) -> Result<Option<String>, TooLong> {
+pub(super) fn early_end(exit: Exit, stdout: &Printed<'_>) -> CheckResult {
     let is_early = !stdout.matches(&ENDED)?;
     Ok(is_early.then(|| format!("the engine ended with {exit} before the end of the test")))
 }
@@ -309,9 +309,9 @@ impl LineJudge for Completion {
         self.complete |= line.trim_ascii_end() == COMPLETE.as_bytes();
     }
 
-    fn finish(self: Box<Self>) -> Result<Option<String>, TooLong> {
+    fn finish(self: Box<Self>) -> CheckResult {
         let incomplete =
-            || (!self.complete).then(|| format!("the output lacks {}", quoted(Some(COMPLETE))));
+            || (!self.complete).then(|| format!("the output lacks {}", quoted(COMPLETE)));
         Ok(self.failure.clone().or_else(incomplete))
     }
 }

@@ -113,32 +113,28 @@ pub(super) fn constant_regex(source: &str) -> regex::Regex {
 const SHOWN_CHARS: usize = 120;
 
 /// A line as shown in a failure's explanation: quoted, and shortened to fit a terminal.
-pub(super) fn quoted(line: Option<&str>) -> String {
-    match line {
-        None => "nothing".into(),
-        Some(line) if line.chars().count() > SHOWN_CHARS => {
-            format!(
-                "{:?}...",
-                line.chars().take(SHOWN_CHARS).collect::<String>()
-            )
-        }
-        Some(line) => format!("{line:?}"),
+pub(super) fn quoted(line: &str) -> String {
+    match line.char_indices().nth(SHOWN_CHARS) {
+        Some((end, _)) => format!("{:?}...", &line[..end]),
+        None => format!("{line:?}"),
     }
 }
 
+/// Like [`quoted`], for a line that may be missing.
+pub(super) fn quoted_or_nothing(line: Option<&str>) -> String {
+    line.map_or("nothing".into(), quoted)
+}
+
 /// Like [`quoted`]. In a line that is not UTF-8, bytes are shown as `\xff`.
-pub(super) fn quoted_bytes(line: Option<&[u8]>) -> String {
-    match line.map(|line| std::str::from_utf8(line).map_err(|_| line)) {
-        None => quoted(None),
-        Some(Ok(text)) => quoted(Some(text)),
-        Some(Err(bytes)) => {
-            let more = if bytes.len() > SHOWN_CHARS { "..." } else { "" };
-            format!(
-                "\"{}\"{more}",
-                bytes[..bytes.len().min(SHOWN_CHARS)].escape_ascii()
-            )
-        }
+pub(super) fn quoted_bytes(line: &[u8]) -> String {
+    if let Ok(text) = str::from_utf8(line) {
+        return quoted(text);
     }
+    let more = if line.len() > SHOWN_CHARS { "..." } else { "" };
+    format!(
+        "\"{}\"{more}",
+        line[..line.len().min(SHOWN_CHARS)].escape_ascii()
+    )
 }
 
 #[cfg(test)]
@@ -162,10 +158,10 @@ mod tests {
 
     #[test]
     fn bytes_that_are_not_utf8_are_shown() {
-        assert_eq!(quoted_bytes(Some("é\"".as_bytes())), "\"é\\\"\"");
-        assert_eq!(quoted_bytes(Some(b"a\xff\x1b")), r#""a\xff\x1b""#);
+        assert_eq!(quoted_bytes("é\"".as_bytes()), "\"é\\\"\"");
+        assert_eq!(quoted_bytes(b"a\xff\x1b"), r#""a\xff\x1b""#);
         assert_eq!(
-            quoted_bytes(Some(&[0xff; 200])),
+            quoted_bytes(&[0xff; 200]),
             format!("\"{}\"...", "\\xff".repeat(120))
         );
     }

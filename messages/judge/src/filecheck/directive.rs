@@ -79,15 +79,15 @@ impl fmt::Display for Directive {
 pub(super) enum SyntaxError {
     #[error("CHECK-COUNT of 0")]
     ZeroCount,
-    #[error("nothing to look for in {}", quoted(Some(.0)))]
+    #[error("nothing to look for in {}", quoted(.0))]
     Empty(String),
-    #[error("{} has no {closing}", quoted(Some(text)))]
+    #[error("{} has no {closing}", quoted(text))]
     Unclosed { text: String, closing: &'static str },
-    #[error("{} is no substitution that filecheck 1.0.1 knows", quoted(Some(.0)))]
+    #[error("{} is no substitution that filecheck 1.0.1 knows", quoted(.0))]
     Substitution(String),
     #[error("filecheck 1.0.1 does not know {0}")]
     PosixClass(String),
-    #[error("{} is invalid or not supported", quoted(Some(.0)))]
+    #[error("{} is invalid or not supported", quoted(.0))]
     Unsupported(String),
     #[error("this directive needs a CHECK line before it")]
     NoPreviousCheck,

@@ -314,7 +314,7 @@ impl<'t, 'd> Matcher<'t, 'd> {
             if let Some(found) = self.search(directive, &pattern, within)? {
                 let why = format!(
                     "found {} in {}",
-                    quoted(Some(&directive.text)),
+                    quoted(&directive.text),
                     shown(self.text, found.range.start)
                 );
                 return Err(Failure::mismatch(directive, why));
@@ -381,12 +381,13 @@ const HINT_CHARS: usize = 5;
 /// The explanations of failures.
 impl Matcher<'_, '_> {
     fn missing(&self, directive: &Directive, within: Span) -> Failure {
-        let wanted = quoted(Some(&directive.text));
+        let wanted = quoted(&directive.text);
         let (first, line) = line_at(self.text, within.start);
         let place = match directive.kind {
             DirectiveKind::Same => format!("the rest of line {first} of the output"),
-            DirectiveKind::Label => format!("the output from line {first} on"),
-            _ if within.end == Span::OPEN => format!("the output from line {first} on"),
+            kind if kind == DirectiveKind::Label || within.end == Span::OPEN => {
+                format!("the output from line {first} on")
+            }
             _ => {
                 let (last, _) = line_at(self.text, within.end);
                 format!(
@@ -396,7 +397,7 @@ impl Matcher<'_, '_> {
         };
         let why = format!(
             "found no {wanted} in {place}; line {first} is {}",
-            quoted(Some(line))
+            quoted(line)
         );
         Failure::mismatch(directive, why + &self.hint(directive))
     }
@@ -407,7 +408,7 @@ impl Matcher<'_, '_> {
         let next = at + usize::from(self.text[at..].starts_with('\n'));
         let wanted = match directive.kind {
             DirectiveKind::Empty => "an empty line".into(),
-            _ => quoted(Some(&directive.text)),
+            _ => quoted(&directive.text),
         };
         let why = format!("expected {wanted}, but found {}", shown(self.text, next));
         Failure::mismatch(directive, why + &self.hint(directive))
@@ -544,5 +545,5 @@ fn line_at(text: &str, at: usize) -> (usize, &str) {
 /// That line with its number, as text for users.
 fn shown(text: &str, at: usize) -> String {
     let (number, line) = line_at(text, at);
-    format!("line {number} of the output, {}", quoted(Some(line)))
+    format!("line {number} of the output, {}", quoted(line))
 }

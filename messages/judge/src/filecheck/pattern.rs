@@ -29,18 +29,18 @@ pub(super) type Variables = HashMap<String, String>;
 pub(super) enum CheckError {
     #[error("the variable {0} is not set")]
     Unset(String),
-    #[error("filecheck 1.0.1 cannot compute {}", quoted(Some(.0)))]
+    #[error("filecheck 1.0.1 cannot compute {}", quoted(.0))]
     Expression(String),
     #[error("its regular expression has more than 1 MiB, which is not supported")]
     TooLarge,
-    #[error("the regular expression {}: {source}", quoted(Some(regex)))]
+    #[error("the regular expression {}: {source}", quoted(regex))]
     Regex {
         regex: String,
         source: PythonPatternError,
     },
     #[error("filecheck 1.0.1 miscounts the groups of its regular expression")]
     Miscounted,
-    #[error("it captures {}, which is no number", quoted(Some(.0)))]
+    #[error("it captures {}, which is no number", quoted(.0))]
     NoNumber(String),
     #[error(transparent)]
     TooManySteps(#[from] TooManySteps),

@@ -8,7 +8,7 @@ use flotilla_messages::{Exit, Outcome, Output, Subtests};
 use crate::allocations::Allocations;
 use crate::checks::{self};
 use crate::golden::Golden;
-use crate::printed::{Printed, TooLong, Watcher, line_reader};
+use crate::printed::{CheckResult, Printed, TooLong, Watcher, line_reader};
 use crate::regexes::RegexCache;
 use crate::subtests::{self, Records};
 use crate::test262::HostPatterns;
@@ -70,15 +70,13 @@ impl<'a> Judging<'a> {
             watcher: None,
             records: None,
         };
-        let stdout = long(Stream::Stdout);
-        let stderr = long(Stream::Stderr);
         let allocations = Allocations::new(matches!(judge, Judge::Allocations { required: true }));
         Self {
             judge,
             expected,
             allocations,
-            stdout,
-            stderr,
+            stdout: long(Stream::Stdout),
+            stderr: long(Stream::Stderr),
             subtests: None,
         }
     }
@@ -245,7 +243,7 @@ fn failure<'t>(
     stdout: &Printed<'t>,
     stderr: &Printed<'t>,
     regexes: &RegexCache,
-) -> Result<Option<String>, TooLong> {
+) -> CheckResult {
     let exit = output.exit;
     let stdout_lines = || judge_lines(judge, expected, Stream::Stdout, stdout);
     match judge {
@@ -310,13 +308,20 @@ fn failure<'t>(
             marks_end,
             ..
         } => {
-            let negative = negative.as_ref();
             let completion = || match marks_end {
                 true => test262::early_end(exit, stdout),
                 false => stdout_lines(),
             };
             let host = HostPatterns { uncaught, regexes };
-            test262::failure(exit, stdout, stderr, completion, negative, host, *harness)
+            test262::failure(
+                exit,
+                stdout,
+                stderr,
+                completion,
+                negative.as_ref(),
+                host,
+                *harness,
+            )
         }
         Judge::Node(node) => node::failure(node, output, stdout, expected),
         // These are judged afterwards: by the subtests, and with the outputs of other runs.
@@ -330,7 +335,7 @@ fn golden_failure<'t>(
     expected: &[u8],
     stdout: &Printed<'t>,
     stderr: &Printed<'t>,
-) -> Result<Option<String>, TooLong> {
+) -> CheckResult {
     for (stream, printed) in [(Stream::Stdout, stdout), (Stream::Stderr, stderr)] {
         if let Some(golden) = Golden::new(checks, expected, stream)
             && let Some(why) = golden.failure(checks, printed)?
@@ -347,7 +352,7 @@ fn judge_lines(
     expected: &[u8],
     stream: Stream,
     printed: &Printed<'_>,
-) -> Result<Option<String>, TooLong> {
+) -> CheckResult {
     match (printed.watched(), line_reader(judge, expected, stream)) {
         (Some(watched), _) => watched.lines.clone(),
         (None, Some(reader)) => reader.judge(printed.bytes()?),
@@ -361,18 +366,18 @@ fn phrase_failure(
     stdout: &Printed<'_>,
     required: &[String],
     forbidden: &[String],
-) -> Result<Option<String>, TooLong> {
+) -> CheckResult {
     if let Some(why) = exit_failure(exit) {
         return Ok(Some(why));
     }
     for phrase in required {
         if !stdout.says(phrase)? {
-            return Ok(Some(format!("the output lacks {}", quoted(Some(phrase)))));
+            return Ok(Some(format!("the output lacks {}", quoted(phrase))));
         }
     }
     for phrase in forbidden {
         if stdout.says(phrase)? {
-            return Ok(Some(format!("the output says {}", quoted(Some(phrase)))));
+            return Ok(Some(format!("the output says {}", quoted(phrase))));
         }
     }
     Ok(None)

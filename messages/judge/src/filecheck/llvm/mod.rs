@@ -156,7 +156,7 @@ impl Matcher<'_> {
     fn check_absent(&mut self, group: &[Directive], within: Range<usize>) -> Result<(), Failure> {
         for directive in group {
             if let Some(found) = self.search(directive, within.clone())? {
-                let text = quoted(Some(&directive.text));
+                let text = quoted(&directive.text);
                 let why = format!("found {text} in {}", self.line(found.start));
                 return Err(Failure::mismatch(directive, why));
             }
@@ -171,7 +171,7 @@ impl Matcher<'_> {
     ) -> Result<Range<usize>, Failure> {
         let start = within.start;
         self.search(directive, within)?.ok_or_else(|| {
-            let text = quoted(Some(&directive.text));
+            let text = quoted(&directive.text);
             let why = format!("found no {text}; the search began in {}", self.line(start));
             Failure::mismatch(directive, why)
         })
