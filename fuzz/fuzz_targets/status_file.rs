@@ -45,8 +45,8 @@ fuzz_target!(|bytes: &[u8]| {
         lenient.allow_unknown();
         let newer = read(&lenient);
         if let (Ok(known), Ok(newer)) = (&known, &newer) {
-            assert!(newer.not_understood().is_empty());
-            for rule in known.sources() {
+            assert!(newer.not_understood.is_empty());
+            for rule in &known.sources {
                 let test = rule.rule.strip_suffix('*').unwrap_or(&rule.rule);
                 assert_eq!(known.outcomes(test), newer.outcomes(test));
             }
@@ -61,13 +61,13 @@ fn check(read: Result<StatusFile, Diagnostic>) {
     match read {
         Ok(file) => {
             // Every rule can be looked up and is found by its own name.
-            for rule in file.sources() {
+            for rule in &file.sources {
                 let test = rule.rule.strip_suffix('*').unwrap_or(&rule.rule);
                 let _ = file.why(test, Some(0), Outcomes::SKIP);
                 let found =
                     (0..2).fold(file.outcomes(test), |all, v| all | file.outcomes_of_variant(test, v));
                 // A rule that was not understood may or may not apply, so it is not found like a rule that does.
-                let may = !file.not_understood().is_empty();
+                let may = !file.not_understood.is_empty();
                 assert!(may || !found.is_empty() || rule.outcomes.is_empty());
             }
         }

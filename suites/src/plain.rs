@@ -2,7 +2,6 @@
 //!
 //! It has no variants but those of `[variant-flags]`, no groups and no flags of its own. Its build is only what `--arch` and `--mode` say about it.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use flotilla_messages::System;
@@ -11,7 +10,7 @@ use crate::expectations::Variables;
 use crate::kind::{Build, DEFAULT, Layout, Mode, RunFacts, TreeRules};
 use crate::kit::error::OpenError;
 use crate::kit::host_arch;
-use crate::kit::options::{Options, split_option};
+use crate::kit::options::Options;
 
 /// The engine in the directory of `--shell-dir`, unless `--shell` names one.
 const SHELL: &str = "d8";
@@ -39,11 +38,11 @@ pub fn facts(options: Options, dir: Option<PathBuf>) -> Result<RunFacts, OpenErr
         && !ARCHS.contains(&arch)
         && arch != host_arch()
     {
-        return Err(OpenError::Option {
-            option: "--arch",
-            value: arch.into(),
-            reason: format!("expected one of {}", ARCHS.join(", ")),
-        });
+        return Err(OpenError::option(
+            "--arch",
+            arch,
+            format!("expected one of {}", ARCHS.join(", ")),
+        ));
     }
     let build = build(&options, options.arch.as_deref(), options.mode.as_deref())?;
     let rules = TreeRules::new(Layout::Plain, SHELL, TIMEOUT);
@@ -77,21 +76,13 @@ pub fn build(
     variables.explain_unknown(
         "outside a checkout of V8, conditions can use only arch, byteorder, mode, system and variant, with values such as x64, debug or linux; write other values in quotes",
     );
-    let mut extra_flags = Vec::new();
-    for value in &options.extra_flags {
-        extra_flags.extend(split_option("--extra-flags", value)?);
-    }
+    let extra_flags = options.split_extra_flags()?;
     Ok(Build {
-        dir: None,
         arch: arch.to_owned(),
         mode,
-        detected: Vec::new(),
         variables,
         extra_flags,
-        env: BTreeMap::new(),
-        symbolizer: None,
         timeout_factor,
-        is_predictable: false,
-        runs_default_only: false,
+        ..Build::default()
     })
 }

@@ -74,13 +74,12 @@ impl BinarySuite {
             return Err(OpenError::NoBinary(file.to_owned()));
         }
         if !is_google_test(&self.path) {
-            return Err(OpenError::Option {
-                option: "TESTS or --gtest",
-                value: file.display().to_string(),
-                reason: "it is no GoogleTest binary, as it lacks that library's option names; \
-                         'runner help suites' says how to describe other programs"
-                    .into(),
-            });
+            return Err(OpenError::option(
+                "TESTS or --gtest",
+                file.display().to_string(),
+                "it is no GoogleTest binary, as it lacks that library's option names; \
+                 'runner help suites' says how to describe other programs",
+            ));
         }
         let name = self.name.replace('{', "{{").replace('}', "}}");
         let program = toml::Value::from(format!("{{dir}}/{name}"));

@@ -23,6 +23,7 @@ use crate::kind::{
     TestKey,
 };
 use crate::kit::error::ReadError;
+use crate::kit::text_arg;
 use crate::syntax::frontmatter;
 use crate::syntax::frontmatter::Quirks;
 
@@ -51,7 +52,7 @@ impl Values for OfTest<'_> {
     fn one(&self, hole: Hole) -> Option<Arg> {
         match hole {
             Hole::File => self.file.cloned(),
-            Hole::Name => Some(Arg::Text(self.name.into())),
+            Hole::Name => Some(text_arg(self.name)),
             Hole::Seed => Some(Arg::Text(self.seed.to_string())),
             _ => self.places.one(hole),
         }
@@ -275,7 +276,7 @@ impl PreparedTest for CustomPrepared {
         OwnFlags {
             build: Vec::new(),
             written: [self.directives.flags.as_slice(), &self.suite.config.flags].concat(),
-            suite_file: self.suite.dir.path().join(FILE),
+            suite_file: self.suite.dir.join(FILE),
         }
     }
 

@@ -271,14 +271,14 @@ impl Config {
 fn service(text: &str, raw: &SuiteToml) -> Result<Option<(Template, usize)>, Problem> {
     let ports = raw.service_ports.as_ref();
     let Some(command) = &raw.service else {
-        let at = ports.map(|ports| ports.span().start);
-        return at.map_or(Ok(None), |at| {
-            Err(Problem::new(at, "there is no `service`"))
-        });
+        return match ports {
+            Some(ports) => Err(Problem::in_value(ports, "there is no `service`")),
+            None => Ok(None),
+        };
     };
     if let Some(ports) = ports.filter(|ports| !(1..=Service::MAX_PORTS).contains(ports.get_ref())) {
         let message = format!("expected 1 to {} ports", Service::MAX_PORTS);
-        return Err(Problem::new(ports.span().start, message));
+        return Err(Problem::in_value(ports, message));
     }
     let ports = ports.map_or(1, |ports| *ports.get_ref());
     Ok(Some((parse_command(text, command, SERVICE_HOLES)?, ports)))
@@ -295,8 +295,7 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
     if !raw.has_records() {
         contradictions(&raw.judge, of_overrides.next())?;
     }
-    let list = raw.list.as_ref().and_then(|list| list.texts.first());
-    let list_line = line_finder(text)(list.map_or(0, |word| word.span().start));
+    let list_line = line_finder(text)(raw.list.as_ref().map_or(0, OneOrMany::start));
     let mut keys: toml::Table = toml::from_str(text).unwrap_or_default();
     let records = raw.has_records();
     let missing = |key: &str, kind: &str| {
@@ -367,14 +366,14 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
         .as_ref()
         .filter(|factor| !(*factor.get_ref() > 0.0 && factor.get_ref().is_finite()))
     {
-        return Err(Problem::new(
-            factor.span().start,
+        return Err(Problem::in_value(
+            factor,
             "the factor must be greater than 0",
         ));
     }
     if let (Some(_), Some(factor)) = (&raw.timeout, &raw.timeout_factor) {
-        return Err(Problem::new(
-            factor.span().start,
+        return Err(Problem::in_value(
+            factor,
             "use only one of `timeout` and `timeout-factor`",
         ));
     }
@@ -383,14 +382,13 @@ fn validate(text: &str, raw: SuiteToml) -> Result<Config, Problem> {
         .as_ref()
         .filter(|sign| sign.get_ref().trim().is_empty())
     {
-        return Err(Problem::new(
-            sign.span().start,
+        return Err(Problem::in_value(
+            sign,
             "expected the start of a comment, such as \"//\" or \"#\"",
         ));
     }
     for (name, value) in &raw.env {
-        check_variable(name.get_ref(), value)
-            .map_err(|why| Problem::new(name.span().start, why))?;
+        check_variable(name.get_ref(), value).map_err(|why| Problem::in_value(name, why))?;
     }
     let judge = judge(text, raw.judge, expected_holes)?;
     let overrides = raw
@@ -481,12 +479,11 @@ fn check_names_test(
     if names_test(command) || stdin.is_some_and(names_test) {
         return Ok(());
     }
-    let at = written.texts.first().map_or(0, |word| word.span().start);
     let message = format!(
         "the command lacks {{{}}}: all tests of the suite would be the same",
         key.name()
     );
-    Err(Problem::new(at, message))
+    Err(Problem::new(written.start(), message))
 }
 
 fn read_override(
@@ -501,7 +498,7 @@ fn read_override(
         check_names_test(written, parsed, stdin, Hole::File)?;
     } else if raw.replace.is_empty() {
         let message = "this table changes nothing: set `command` or `replace`";
-        return Err(Problem::new(table.span().start, message));
+        return Err(Problem::in_value(table, message));
     }
     Ok(Override {
         files: FilePatterns::read(&raw.files)?,
@@ -514,7 +511,7 @@ fn read_override(
 /// Rejects keys that other keys leave without effect: the tests would be checked less than their author thinks.
 /// `of_override` is a replacement of an `[[override]]` table, if there is any.
 fn contradictions(judge: &RawJudge, of_override: Option<&RawReplacement>) -> Result<(), Problem> {
-    let refuse = |value: &Spanned<String>, message| Err(Problem::new(value.span().start, message));
+    let refuse = |value: &Spanned<String>, message| Err(Problem::in_value(value, message));
     if judge.stream == RawStream::Both {
         let patterns = [&judge.stderr, &judge.stderr_not, &judge.skip_stderr];
         let patterns = patterns.into_iter().flat_map(|it| &it.texts);
@@ -554,15 +551,13 @@ fn input(value: &Spanned<String>) -> Result<PathBuf, Problem> {
     let is_below = path
         .components()
         .all(|part| matches!(part, Component::Normal(_) | Component::CurDir));
-    let outside = || {
-        Problem::new(
-            value.span().start,
+    if !is_below || value.get_ref().is_empty() {
+        return Err(Problem::in_value(
+            value,
             "inputs must be paths below the tree's root, relative to it",
-        )
-    };
-    (is_below && !value.get_ref().is_empty())
-        .then(|| path.to_owned())
-        .ok_or_else(outside)
+        ));
+    }
+    Ok(path.to_owned())
 }
 
 /// Rejects keys that have no meaning for the suite's kind.
@@ -570,7 +565,7 @@ fn misplaced(raw: &SuiteToml) -> Result<(), Problem> {
     fn start<T>(value: Option<&Spanned<T>>) -> Option<usize> {
         value.map(|value| value.span().start)
     }
-    let first = |value: &Option<OneOrMany>| Some(start(value.as_ref()?.texts.first()).unwrap_or(0));
+    let first = |value: &Option<OneOrMany>| value.as_ref().map(OneOrMany::start);
     let is_files = raw.kind == RawKind::Files;
     let files = (is_files, "of the kind files");
     let sources = (
@@ -675,7 +670,7 @@ fn judge(text: &str, raw: RawJudge, holes: Allowed) -> Result<JudgeConfig, Probl
 
 /// Checks the exit code that stands for a skipped test. `exit` is how the other tests must end.
 fn skip_exit_code(value: &Spanned<i64>, exit: ExitRule) -> Result<i32, Problem> {
-    let problem = |message: &str| Problem::new(value.span().start, message);
+    let problem = |message: &str| Problem::in_value(value, message);
     let code = u8::try_from(*value.get_ref())
         .map_err(|_| problem("expected an exit code from 0 to 255"))?;
     match exit {
@@ -708,8 +703,7 @@ pub fn parse_command(text: &str, value: &OneOrMany, allowed: Allowed) -> Result<
         }
     }
     if words.is_empty() {
-        let at = value.texts.first().map_or(0, |item| item.span().start);
-        return Err(Problem::new(at, "the command is empty"));
+        return Err(Problem::new(value.start(), "the command is empty"));
     }
     Template::read(text, &words, allowed)
 }

@@ -8,6 +8,7 @@ use flotilla_messages::{Arg, shell_words};
 
 use super::config::{Config, CustomKind};
 use super::loader::{CustomOpening, FILE};
+use super::patterns::FilePatterns;
 use super::records::{RecordRef, Records};
 use super::template::{Hole, Template, Values};
 use crate::expectations::{Entry, EntryFile, Naming, Outcomes};
@@ -47,9 +48,12 @@ impl CustomOpening<'_> {
     /// # Errors
     /// A program that fails to list its tests, two tests of the same name, or no tests at all.
     pub fn find(&self, filter: &NameFilter) -> Result<FoundTests, OpenError> {
-        let refuse = &|reason| self.refuse(reason);
         match &self.config.kind {
-            CustomKind::Files { .. } => self.files(),
+            CustomKind::Files {
+                include,
+                exclude,
+                keep_extensions,
+            } => self.files(include, exclude, *keep_extensions),
             CustomKind::GoogleTest { program } => {
                 // The binary is the program under test: if `--command-prefix` runs it elsewhere, it is also listed
                 // there. A `list` command only provides names, so it runs here.
@@ -61,7 +65,7 @@ impl CustomOpening<'_> {
                     asked.names(listings, binary::google_tests)
                 })?;
                 names.sort_unstable();
-                let mut found = named(names, refuse)?;
+                let mut found = self.named(names)?;
                 let path = self
                     .places
                     .program
@@ -95,7 +99,7 @@ impl CustomOpening<'_> {
                 let names = self.ask(command, |asked, listings| {
                     asked.names(listings, binary::lines)
                 })?;
-                named(names, refuse)
+                self.named(names)
             }
         }
     }
@@ -130,10 +134,8 @@ impl CustomOpening<'_> {
     fn words(&self, template: &Template) -> Result<Vec<OsString>, OpenError> {
         let (first, rest) = template.clone().split_first();
         let nothing = |hole| self.no_value(hole);
-        let program = match self.program(&first).map_err(nothing)? {
-            flotilla_messages::Program::Shell(path) => path,
-            flotilla_messages::Program::Builtin => return Err(nothing(Hole::Shell)),
-        };
+        let program = self.program(&first).map_err(nothing)?.into_path();
+        let program = program.ok_or_else(|| nothing(Hole::Shell))?;
         let rest = rest.fill(&self.places).map_err(nothing)?;
         let root = self.places.root();
         Ok(std::iter::once(&program)
@@ -162,15 +164,12 @@ impl CustomOpening<'_> {
         })
     }
 
-    fn files(&self) -> Result<FoundTests, OpenError> {
-        let CustomKind::Files {
-            include,
-            exclude,
-            keep_extensions,
-        } = &self.config.kind
-        else {
-            return Ok(FoundTests::default());
-        };
+    fn files(
+        &self,
+        include: &FilePatterns,
+        exclude: &FilePatterns,
+        keep_extensions: bool,
+    ) -> Result<FoundTests, OpenError> {
         let mut found = FoundTests::default();
         let own = [
             FILE.to_owned(),
@@ -198,14 +197,14 @@ impl CustomOpening<'_> {
                 unnamed.get_or_insert_with(|| path.to_owned());
                 return;
             }
-            let name = if *keep_extensions { path } else { stem(path) };
+            let name = if keep_extensions { path } else { stem(path) };
             if let Some(other) = seen.insert(name.to_owned(), path.to_owned()) {
                 twice.get_or_insert((name.to_owned(), other, path.to_owned()));
             }
             found.listed.push(CustomTest {
                 name: name.into(),
                 file: Some(self.test_dir.arg(path)),
-                source: Source::File(self.test_dir.path().join(path)),
+                source: Source::File(self.test_dir.join(path)),
                 records: Vec::new(),
             });
         };
@@ -246,27 +245,24 @@ impl CustomOpening<'_> {
         }
         Ok(found)
     }
-}
 
-/// Makes tests that have a name but no file.
-fn named(
-    names: Vec<String>,
-    refuse: &dyn Fn(String) -> OpenError,
-) -> Result<FoundTests, OpenError> {
-    let mut seen = std::collections::HashSet::new();
-    if let Some(name) = names.iter().find(|name| !seen.insert(name.as_str())) {
-        return Err(refuse(format!("the test '{name}' is listed twice")));
+    /// Makes tests that have a name but no file.
+    fn named(&self, names: Vec<String>) -> Result<FoundTests, OpenError> {
+        let mut seen = std::collections::HashSet::new();
+        if let Some(name) = names.iter().find(|name| !seen.insert(name.as_str())) {
+            return Err(self.refuse(format!("the test '{name}' is listed twice")));
+        }
+        let test = |name: String| CustomTest {
+            name,
+            file: None,
+            source: Source::Text(String::new()),
+            records: Vec::new(),
+        };
+        Ok(FoundTests {
+            listed: names.into_iter().map(test).collect(),
+            ..FoundTests::default()
+        })
     }
-    let test = |name: String| CustomTest {
-        name,
-        file: None,
-        source: Source::Text(String::new()),
-        records: Vec::new(),
-    };
-    Ok(FoundTests {
-        listed: names.into_iter().map(test).collect(),
-        ..FoundTests::default()
-    })
 }
 
 /// Removes the extension of the path's file. In a file name that begins with a dot, that dot does not start an

@@ -111,12 +111,11 @@ fn no_group(text: &Spanned<String>, name: &str) -> Problem {
     let message = format!(
         "the pattern has no group '{name}'; write ${{1}} before a letter, and $$ for a dollar sign"
     );
-    Problem::new(text.span().start, message)
+    Problem::in_value(text, message)
 }
 
 fn compile(pattern: &Spanned<String>) -> Result<Regex, Problem> {
-    Regex::new(&expression(pattern)?)
-        .map_err(|error| Problem::new(pattern.span().start, error.to_string()))
+    Regex::new(&expression(pattern)?).map_err(|error| Problem::in_value(pattern, error.to_string()))
 }
 
 /// Checks the tables of `replace`.
@@ -146,7 +145,7 @@ impl CommentRule {
     pub fn read(table: &RawComment) -> Result<Self, Problem> {
         if table.stdout.is_none() && table.stderr.is_none() && table.exit_code.is_none() {
             let message = "such a comment expects nothing: set `stdout`, `stderr` or `exit-code`";
-            return Err(Problem::new(table.pattern.span().start, message));
+            return Err(Problem::in_value(&table.pattern, message));
         }
         let regex = compile(&table.pattern)?;
         let expansion = |text| Expansion::read(text, &regex);

@@ -1,13 +1,12 @@
 //! Recognizes and opens a custom suite: finds its program and its tests, and reads its
 //! expectations.
 
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use flotilla_messages::case::normalize;
 use flotilla_messages::{Arg, Program, Service, SetupCommand, with_bytes_shown};
-use flotilla_os::{PathExt, ReadRoot};
+use flotilla_os::{PathExt, ReadRoot, is_absent};
 
 use super::binary::BinarySuite;
 use super::config::{Config, CustomKind, SUITE_HOLES, parse_command};
@@ -16,13 +15,14 @@ use super::suite::{CustomSuite, TestCommand, TestProgram};
 use super::template::{Hole, SuitePlaces, Template, no_value_message};
 use crate::expectations::table::OneOrMany;
 use crate::expectations::{EntryFile, Naming, Reading, StatusFile, Syntax, Vocabulary, table};
-use crate::files::read;
 use crate::files::select::{NameFilter, Pattern};
+use crate::files::{entries, read};
 use crate::kind::{
     Candidate, Loader, Open, Opened, Opening, RunFacts, Typed, VariantChoice, program_at,
 };
 use crate::kit::error::{OpenError, ReadError};
 use crate::kit::place::Place;
+use crate::kit::{text_arg, unique};
 use crate::syntax::python::Problem;
 
 /// Opens directories that have a `suite.toml` as suites, in any layout.
@@ -37,13 +37,9 @@ pub struct CustomLoader {
 impl CustomLoader {
     /// Creates the loader of a run.
     pub fn new(run: Arc<RunFacts>) -> Self {
-        let mut binaries = Vec::new();
-        for path in &run.options.suites.gtest {
-            let binary = BinarySuite::new(&normalize(&run.root().join(path)));
-            if !binaries.contains(&binary) {
-                binaries.push(binary);
-            }
-        }
+        let paths = run.options.suites.gtest.iter();
+        let binaries =
+            unique(paths.map(|path| BinarySuite::new(&normalize(&run.root().join(path)))));
         Self { run, binaries }
     }
 
@@ -72,8 +68,7 @@ pub fn has_test_file(dir: &Path, file: &Path) -> bool {
 /// Returns the files below `tests` that are called `name` with or without an extension, relative to `tests`.
 fn files_called(tests: &ReadRoot, name: &str) -> impl Iterator<Item = String> {
     let dir = Path::new(name).parent().unwrap_or(Path::new(""));
-    let entries = tests.list(dir).into_iter().flatten().flatten();
-    let files = entries.filter_map(|entry| {
+    let files = entries(tests, dir).filter_map(|entry| {
         dir.join(entry.file_name())
             .into_os_string()
             .into_string()
@@ -175,10 +170,9 @@ pub fn has_file(dir: &Path) -> bool {
 /// Returns whether a file exists. One that cannot be seen counts too, as does one that is not a readable file: reading it
 /// will report the error.
 pub fn is_there(file: &Path) -> bool {
-    let absent = [ErrorKind::NotFound, ErrorKind::NotADirectory];
-    file.symlink_metadata()
-        .err()
-        .is_none_or(|error| !absent.contains(&error.kind()))
+    !file
+        .symlink_metadata()
+        .is_err_and(|error| is_absent(&error))
 }
 
 /// A custom suite that is being opened.
@@ -214,7 +208,7 @@ impl<'a> CustomOpening<'a> {
         let root = run.root();
         let below = |path: &Path| Arg::below(root, &normalize(path));
         let dir = Place::new(root, dir);
-        let test_dir = Place::new(root, &dir.path().join(&config.dir));
+        let test_dir = Place::new(root, &dir.join(&config.dir));
         let places = SuitePlaces {
             root: root.clone(),
             suite: below(dir.path()),
@@ -251,7 +245,7 @@ impl<'a> CustomOpening<'a> {
 
     /// Returns the path of the `suite.toml`, as messages show it.
     fn file(&self) -> PathBuf {
-        self.run.relative(&self.dir.path().join(FILE)).into()
+        self.run.relative(&self.dir.join(FILE)).into()
     }
 
     /// Returns the program for the first word of a command: the engine, a path, or a name that is looked up in PATH.
@@ -344,7 +338,7 @@ impl Open for CustomOpening<'_> {
         let setup = setup.transpose().map_err(no_value)?;
         let service = self.service().map_err(no_value)?;
         let of_tests = |text: &str, command: &OneOrMany| {
-            let at = command.texts.first().map_or(0, |word| word.span().start);
+            let at = command.start();
             let template = parse_command(text, command, SUITE_HOLES)?;
             let setup = self.setup(template);
             setup.map_err(|hole| Problem::new(at, no_value_message(hole)))
@@ -508,7 +502,7 @@ impl CustomOpening<'_> {
             .text()
             .filter(|name| !name.contains(std::path::is_separator))
         {
-            command.program = Program::Shell(Arg::Text(name.into()));
+            command.program = Program::Shell(text_arg(name));
         }
         Ok(Some(Service {
             command,
@@ -519,7 +513,7 @@ impl CustomOpening<'_> {
 
     /// Reads `NAME.status`, if it exists. It uses the language of newer trees, even in an old tree.
     fn status(&self, reading: Reading<'_>) -> Result<StatusFile, OpenError> {
-        let path = self.dir.path().join(format!("{}.status", self.name));
+        let path = self.dir.join(format!("{}.status", self.name));
         let reading = Reading {
             vocabulary: Vocabulary::Modern,
             syntax: Syntax::Python,
@@ -539,7 +533,7 @@ impl CustomOpening<'_> {
         reading: Reading<'_>,
         setup: &dyn Fn(&str, &OneOrMany) -> Result<SetupCommand, Problem>,
     ) -> Result<Option<EntryFile>, OpenError> {
-        let path = self.dir.path().join(format!("{}.expect.toml", self.name));
+        let path = self.dir.join(format!("{}.expect.toml", self.name));
         let Some(text) = text_if_there(self.run.root(), &path)? else {
             return Ok(None);
         };

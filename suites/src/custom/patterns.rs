@@ -34,8 +34,7 @@ impl FilePatterns {
         let mut whole = GlobSetBuilder::new();
         for item in &value.texts {
             let text = item.get_ref();
-            let invalid =
-                |error: globset::Error| Problem::new(item.span().start, error.kind().to_string());
+            let invalid = |error: globset::Error| Problem::in_value(item, error.kind().to_string());
             files.add(glob(text).map_err(invalid)?);
             for dir in directories(text).iter().flat_map(|text| glob(text)) {
                 above.add(dir);
@@ -124,7 +123,7 @@ pub fn expression(pattern: &Spanned<String>) -> Result<String, Problem> {
         }
         None => return Ok(pattern.get_ref().clone()),
     };
-    Err(Problem::new(pattern.span().start, message))
+    Err(Problem::in_value(pattern, message))
 }
 
 #[cfg(test)]

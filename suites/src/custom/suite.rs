@@ -177,24 +177,17 @@ impl CustomSuite {
         if let Some(path) = &self.records.outside {
             return Err(Bound::Argument(path.clone()));
         }
-        let outside = |arg: &Arg| match arg {
-            // The engine is sent to the other machine, but its path is adapted only where it is the program of a
-            // command.
-            Arg::Text(path) if Some(arg) == self.places.shell.as_ref() => {
-                Some(Bound::Argument(path.clone()))
-            }
-            _ => None,
-        };
         let filled = self
             .commands()
             .flat_map(|it| it.args.fill(&self.places).unwrap_or_default());
-        let filled = Vec::from_iter(filled);
-        let of_setups = self.setups.iter().flat_map(|setup| &setup.args);
-        filled
-            .iter()
-            .chain(of_setups)
-            .find_map(outside)
-            .map_or(Ok(()), Err)
+        let of_setups = self.setups.iter().flat_map(|setup| setup.args.clone());
+        // The engine is sent to the other machine, but its path is adapted only where it is the program of a command.
+        if let Some(shell @ Arg::Text(path)) = &self.places.shell
+            && filled.chain(of_setups).any(|arg| arg == *shell)
+        {
+            return Err(Bound::Argument(path.clone()));
+        }
+        Ok(())
     }
 
     /// Returns the argument with which a program shows that it runs. For the engine it is an empty file; another
@@ -267,19 +260,15 @@ impl SuiteKind for Arc<CustomSuite> {
     }
 
     fn needs(&self, suite: &str, _: &NameFilter) -> Result<Needs, Bound> {
-        let below = |path: &Path| match path.strip_prefix(self.places.root()) {
-            Ok(path) => Ok(path.to_owned()),
-            Err(_) => Err(Bound::Suite(suite.to_owned())),
-        };
         let mut paths = Vec::new();
         // Nothing says that the directory in which a binary was named is a tree. It may be the user's home.
         if self.has_directory {
-            let dir = below(self.dir.path())?;
+            let dir = self.run.input_path(self.dir.path(), suite)?;
             // Tests may load V8's helpers in `mjsunit`.
             paths = vec![
                 dir.with_file_name("mjsunit"),
                 dir,
-                below(self.test_dir.path())?,
+                self.run.input_path(self.test_dir.path(), suite)?,
             ];
         }
         paths.extend_from_slice(&self.config.inputs);

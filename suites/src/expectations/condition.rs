@@ -7,9 +7,9 @@ use flotilla_messages::nearest::{hint, nearest};
 use crate::syntax::python::expr::Comparison;
 use crate::syntax::python::{Expr, Kind, Problem};
 
-/// A variable's value.
+/// The value of a variable, or of a part of a condition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Variable {
+pub enum ConditionValue {
     /// `True` or `False`.
     Bool(bool),
     /// A string, such as the architecture.
@@ -19,13 +19,15 @@ pub enum Variable {
     /// No value: equal only to itself.
     None,
     /// A list.
-    Many(Vec<Variable>),
+    Many(Vec<ConditionValue>),
     /// A value that is equal to nothing, such as a number with a fraction or an object. The field is its truth in
     /// Python.
     Other(bool),
+    /// The result of a part of a condition that cannot be evaluated. No variable has this value.
+    Unknown(Problem),
 }
 
-impl Variable {
+impl ConditionValue {
     /// True if Python treats the value as true.
     pub fn is_true(&self) -> bool {
         match self {
@@ -34,164 +36,6 @@ impl Variable {
             Self::Int(number) => *number != 0,
             Self::None => false,
             Self::Many(items) => !items.is_empty(),
-        }
-    }
-}
-
-impl From<bool> for Variable {
-    fn from(value: bool) -> Self {
-        Self::Bool(value)
-    }
-}
-
-impl From<&str> for Variable {
-    fn from(value: &str) -> Self {
-        Self::Text(value.into())
-    }
-}
-
-/// The names that conditions can use, with their values. `variant` is not one of them: a condition that reaches it is
-/// evaluated once for each variant.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Variables {
-    values: BTreeMap<String, Variable>,
-    lenient: bool,
-    /// What the error for an unknown name adds.
-    explanation: Option<&'static str>,
-}
-
-impl Variables {
-    /// Switches to lenient evaluation: what is not understood in a condition is unknown instead of an error. For trees
-    /// that are newer than the known versions.
-    pub fn allow_unknown(&mut self) {
-        self.lenient = true;
-    }
-
-    /// Makes the error for a name that resembles no known one say this.
-    pub fn explain_unknown(&mut self, explanation: &'static str) {
-        self.explanation = Some(explanation);
-    }
-
-    /// True if what is not understood is unknown instead of an error.
-    pub fn allows_unknown(&self) -> bool {
-        self.lenient
-    }
-
-    /// Sets a name's value, replacing any earlier value.
-    pub fn set(&mut self, name: impl Into<String>, value: impl Into<Variable>) {
-        self.values.insert(name.into(), value.into());
-    }
-
-    /// Removes a name whose value is not known.
-    pub fn forget(&mut self, name: &str) {
-        self.values.remove(name);
-    }
-
-    /// Makes each name a constant whose value is the name itself, so that conditions can say `arch == x64`.
-    pub fn constants<'a>(&mut self, names: impl IntoIterator<Item = &'a str>) {
-        for name in names {
-            self.set(name, name);
-        }
-    }
-
-    /// Returns a name's value.
-    pub fn get(&self, name: &str) -> Option<&Variable> {
-        self.values.get(name)
-    }
-
-    /// Returns whether Python treats a name's value as true, or `None` if the name has no value.
-    pub fn holds(&self, name: &str) -> Option<bool> {
-        self.get(name).map(Variable::is_true)
-    }
-
-    /// True if a name's value is `True`.
-    pub fn is(&self, name: &str) -> bool {
-        self.get(name) == Some(&Variable::Bool(true))
-    }
-
-    /// Evaluates a condition as Python does, with short-circuit evaluation: operands that are not reached are not
-    /// checked.
-    ///
-    /// In lenient evaluation, what is not understood is unknown. `unknown and False` is false and `unknown or True` is
-    /// true. `not unknown` and comparisons with an unknown value are unknown, but `in` and `not in` can still find a
-    /// known element.
-    ///
-    /// # Errors
-    /// A name without a value, an expression that is not a condition, or a result that is neither `True` nor `False`
-    /// (V8: "Make sure expressions evaluate to boolean values").
-    pub fn evaluate(&self, condition: &Expr, variant: Option<&str>) -> Result<Truth, Problem> {
-        let problem = match (Evaluation {
-            variables: self,
-            variant,
-        })
-        .value(condition)
-        {
-            Ok(Value::Bool(value)) => return Ok(Truth::Known(value)),
-            Ok(Value::Unknown(problem)) => return Ok(Truth::Unknown(problem)),
-            Err(Stop::NeedsVariant) => return Ok(Truth::NeedsVariant),
-            Ok(value) => Problem::new(
-                condition.at,
-                format!(
-                    "the condition is {}, neither True nor False",
-                    value.describe()
-                ),
-            ),
-            Err(Stop::Problem(problem)) => problem,
-        };
-        if self.lenient {
-            Ok(Truth::Unknown(problem))
-        } else {
-            Err(problem)
-        }
-    }
-}
-
-/// The result of evaluating a condition.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Truth {
-    /// The condition holds or does not hold, in all variants alike.
-    Known(bool),
-    /// This problem leaves open whether the condition holds.
-    Unknown(Problem),
-    /// Evaluation reached the name `variant`, and no variant was given.
-    NeedsVariant,
-}
-
-#[derive(Clone, PartialEq)]
-enum Value<'a> {
-    Bool(bool),
-    Int(i64),
-    None,
-    Text(&'a str),
-    Many(Vec<Value<'a>>),
-    Other(bool),
-    /// A value that is unknown because of this problem.
-    Unknown(Problem),
-}
-
-impl<'a> Value<'a> {
-    fn from_variable(variable: &'a Variable) -> Self {
-        match variable {
-            Variable::Bool(value) => Self::Bool(*value),
-            Variable::Text(text) => Self::Text(text),
-            Variable::Int(number) => Self::Int(*number),
-            Variable::None => Self::None,
-            Variable::Many(items) => Self::Many(items.iter().map(Self::from_variable).collect()),
-            Variable::Other(value) => Self::Other(*value),
-        }
-    }
-}
-
-impl Value<'_> {
-    /// Returns whether Python treats the value as true.
-    fn truthy(&self) -> bool {
-        match self {
-            Self::Bool(value) => *value,
-            Self::Int(n) => *n != 0,
-            Self::None => false,
-            Self::Text(text) => !text.is_empty(),
-            Self::Many(items) => !items.is_empty(),
-            Self::Other(value) => *value,
             // Callers match `Unknown` before they call this.
             Self::Unknown(_) => false,
         }
@@ -232,6 +76,120 @@ impl Value<'_> {
     }
 }
 
+impl From<bool> for ConditionValue {
+    fn from(value: bool) -> Self {
+        Self::Bool(value)
+    }
+}
+
+impl From<&str> for ConditionValue {
+    fn from(value: &str) -> Self {
+        Self::Text(value.into())
+    }
+}
+
+/// The names that conditions can use, with their values. `variant` is not one of them: a condition that reaches it is
+/// evaluated once for each variant.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Variables {
+    values: BTreeMap<String, ConditionValue>,
+    lenient: bool,
+    /// What the error for an unknown name adds.
+    explanation: Option<&'static str>,
+}
+
+impl Variables {
+    /// Switches to lenient evaluation: what is not understood in a condition is unknown instead of an error. For trees
+    /// that are newer than the known versions.
+    pub fn allow_unknown(&mut self) {
+        self.lenient = true;
+    }
+
+    /// Makes the error for a name that resembles no known one say this.
+    pub fn explain_unknown(&mut self, explanation: &'static str) {
+        self.explanation = Some(explanation);
+    }
+
+    /// True if what is not understood is unknown instead of an error.
+    pub fn allows_unknown(&self) -> bool {
+        self.lenient
+    }
+
+    /// Sets a name's value, replacing any earlier value.
+    pub fn set(&mut self, name: impl Into<String>, value: impl Into<ConditionValue>) {
+        self.values.insert(name.into(), value.into());
+    }
+
+    /// Removes a name whose value is not known.
+    pub fn forget(&mut self, name: &str) {
+        self.values.remove(name);
+    }
+
+    /// Makes each name a constant whose value is the name itself, so that conditions can say `arch == x64`.
+    pub fn constants<'a>(&mut self, names: impl IntoIterator<Item = &'a str>) {
+        for name in names {
+            self.set(name, name);
+        }
+    }
+
+    /// Returns a name's value.
+    pub fn get(&self, name: &str) -> Option<&ConditionValue> {
+        self.values.get(name)
+    }
+
+    /// Returns whether Python treats a name's value as true, or `None` if the name has no value.
+    pub fn holds(&self, name: &str) -> Option<bool> {
+        self.get(name).map(ConditionValue::is_true)
+    }
+
+    /// Evaluates a condition as Python does, with short-circuit evaluation: operands that are not reached are not
+    /// checked.
+    ///
+    /// In lenient evaluation, what is not understood is unknown. `unknown and False` is false and `unknown or True` is
+    /// true. `not unknown` and comparisons with an unknown value are unknown, but `in` and `not in` can still find a
+    /// known element.
+    ///
+    /// # Errors
+    /// A name without a value, an expression that is not a condition, or a result that is neither `True` nor `False`
+    /// (V8: "Make sure expressions evaluate to boolean values").
+    pub fn evaluate(&self, condition: &Expr, variant: Option<&str>) -> Result<Truth, Problem> {
+        let problem = match (Evaluation {
+            variables: self,
+            variant,
+        })
+        .value(condition)
+        {
+            Ok(ConditionValue::Bool(value)) => return Ok(Truth::Known(value)),
+            Ok(ConditionValue::Unknown(problem)) => return Ok(Truth::Unknown(problem)),
+            Err(Stop::NeedsVariant) => return Ok(Truth::NeedsVariant),
+            Ok(value) => Problem::new(
+                condition.at,
+                format!(
+                    "the condition is {}, neither True nor False",
+                    value.describe()
+                ),
+            ),
+            Err(Stop::Problem(problem)) => problem,
+        };
+        if self.lenient {
+            Ok(Truth::Unknown(problem))
+        } else {
+            Err(problem)
+        }
+    }
+}
+
+/// The result of evaluating a condition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Truth {
+    /// The condition holds or does not hold, in all variants alike.
+    Known(bool),
+    /// This problem leaves open whether the condition holds.
+    Unknown(Problem),
+    /// Evaluation reached the name `variant`, and no variant was given.
+    NeedsVariant,
+}
+
 enum Stop {
     NeedsVariant,
     Problem(Problem),
@@ -248,30 +206,32 @@ struct Evaluation<'a> {
     variant: Option<&'a str>,
 }
 
-impl<'a> Evaluation<'a> {
+impl Evaluation<'_> {
     /// Evaluates an expression. In lenient evaluation, a problem becomes an unknown value. The recursion is as deep as
     /// the expression, which the parser limits.
-    fn value(&self, expr: &'a Expr) -> Result<Value<'a>, Stop> {
+    fn value(&self, expr: &Expr) -> Result<ConditionValue, Stop> {
         match self.evaluate_strictly(expr) {
-            Err(Stop::Problem(problem)) if self.variables.lenient => Ok(Value::Unknown(problem)),
+            Err(Stop::Problem(problem)) if self.variables.lenient => {
+                Ok(ConditionValue::Unknown(problem))
+            }
             value => value,
         }
     }
 
-    fn evaluate_strictly(&self, expr: &'a Expr) -> Result<Value<'a>, Stop> {
+    fn evaluate_strictly(&self, expr: &Expr) -> Result<ConditionValue, Stop> {
         Ok(match &expr.kind {
-            Kind::Str(text) => Value::Text(text),
-            Kind::Int(n) => Value::Int(*n),
+            Kind::Str(text) => ConditionValue::Text(text.clone()),
+            Kind::Int(n) => ConditionValue::Int(*n),
             Kind::Name(name) => return self.name(name, expr),
-            Kind::List(items) | Kind::Tuple(items) | Kind::Set(items) => Value::Many(
+            Kind::List(items) | Kind::Tuple(items) | Kind::Set(items) => ConditionValue::Many(
                 items
                     .iter()
                     .map(|item| self.value(item))
                     .collect::<Result<_, _>>()?,
             ),
             Kind::Not(operand) => match self.value(operand)? {
-                Value::Unknown(problem) => Value::Unknown(problem),
-                value => Value::Bool(!value.truthy()),
+                ConditionValue::Unknown(problem) => ConditionValue::Unknown(problem),
+                value => ConditionValue::Bool(!value.is_true()),
             },
             Kind::And(operands) => return self.first(operands, false),
             Kind::Or(operands) => return self.first(operands, true),
@@ -281,13 +241,13 @@ impl<'a> Evaluation<'a> {
                 for (comparison, operand) in rest {
                     let right = self.value(operand)?;
                     match compare(&left, *comparison, &right, operand)? {
-                        Compared::Known(false) => return Ok(Value::Bool(false)),
-                        Compared::Known(true) => {}
-                        Compared::Unknown(problem) => unknown = Some(problem),
+                        ConditionValue::Bool(false) => return Ok(ConditionValue::Bool(false)),
+                        ConditionValue::Unknown(problem) => unknown = Some(problem),
+                        _ => {}
                     }
                     left = right;
                 }
-                unknown.map_or(Value::Bool(true), Value::Unknown)
+                unknown.map_or(ConditionValue::Bool(true), ConditionValue::Unknown)
             }
             Kind::Dict(_)
             | Kind::Sum(_)
@@ -305,26 +265,29 @@ impl<'a> Evaluation<'a> {
 
     /// Evaluates `and` (`decides` is false) or `or` (`decides` is true). Returns the first operand whose truth is
     /// `decides`, otherwise the last operand. The result is unknown if no operand decides and any of them is unknown.
-    fn first(&self, operands: &'a [Expr], decides: bool) -> Result<Value<'a>, Stop> {
-        let mut last = Value::Bool(!decides);
+    fn first(&self, operands: &[Expr], decides: bool) -> Result<ConditionValue, Stop> {
+        let mut last = ConditionValue::Bool(!decides);
         let mut unknown = None;
         for operand in operands {
             match self.value(operand)? {
-                Value::Unknown(problem) => unknown = unknown.or(Some(problem)),
-                value if value.truthy() == decides => return Ok(value),
+                ConditionValue::Unknown(problem) => unknown = unknown.or(Some(problem)),
+                value if value.is_true() == decides => return Ok(value),
                 value => last = value,
             }
         }
-        Ok(unknown.map_or(last, Value::Unknown))
+        Ok(unknown.map_or(last, ConditionValue::Unknown))
     }
 
-    fn name(&self, name: &str, expr: &Expr) -> Result<Value<'a>, Stop> {
+    fn name(&self, name: &str, expr: &Expr) -> Result<ConditionValue, Stop> {
         match (self.variables.values.get(name), name) {
-            (Some(variable), _) => Ok(Value::from_variable(variable)),
-            (None, "True") => Ok(Value::Bool(true)),
-            (None, "False") => Ok(Value::Bool(false)),
-            (None, "None") => Ok(Value::None),
-            (None, "variant") => self.variant.map(Value::Text).ok_or(Stop::NeedsVariant),
+            (Some(variable), _) => Ok(variable.clone()),
+            (None, "True") => Ok(ConditionValue::Bool(true)),
+            (None, "False") => Ok(ConditionValue::Bool(false)),
+            (None, "None") => Ok(ConditionValue::None),
+            (None, "variant") => self
+                .variant
+                .map(ConditionValue::from)
+                .ok_or(Stop::NeedsVariant),
             (None, _) => {
                 let known = self
                     .variables
@@ -342,23 +305,17 @@ impl<'a> Evaluation<'a> {
     }
 }
 
-/// The result of a comparison.
-enum Compared {
-    Known(bool),
-    Unknown(Problem),
-}
-
 fn compare(
-    left: &Value<'_>,
+    left: &ConditionValue,
     comparison: Comparison,
-    right: &Value<'_>,
+    right: &ConditionValue,
     at: &Expr,
-) -> Result<Compared, Stop> {
+) -> Result<ConditionValue, Stop> {
     let contains = || match (left, right) {
-        (left, Value::Many(items)) => Ok(items.iter().any(|item| item.equals(left))),
+        (left, ConditionValue::Many(items)) => Ok(items.iter().any(|item| item.equals(left))),
         // `(x64)` is a string, not a tuple, so `arch in (x64)` is a substring search. V8's files contain such
         // conditions.
-        (Value::Text(part), Value::Text(text)) => Ok(text.contains(part)),
+        (ConditionValue::Text(part), ConditionValue::Text(text)) => Ok(text.contains(part)),
         _ => Err(Stop::at(
             at,
             format!(
@@ -369,18 +326,17 @@ fn compare(
     };
     if let Some(problem) = left.unknown().or_else(|| right.unknown()) {
         // A known element can match even if other elements are unknown.
-        let found =
-            matches!(right, Value::Many(items) if items.iter().any(|item| item.equals(left)));
+        let found = matches!(right, ConditionValue::Many(items) if items.iter().any(|item| item.equals(left)));
         return Ok(match comparison {
-            Comparison::In if found => Compared::Known(true),
-            Comparison::NotIn if found => Compared::Known(false),
-            _ => Compared::Unknown(problem),
+            Comparison::In if found => ConditionValue::Bool(true),
+            Comparison::NotIn if found => ConditionValue::Bool(false),
+            _ => ConditionValue::Unknown(problem),
         });
     }
     let order = || match (left, right) {
-        (Value::Text(left), Value::Text(right)) => Ok(left.cmp(right)),
-        (Value::Int(left), Value::Int(right)) => Ok(left.cmp(right)),
-        (Value::Bool(left), Value::Bool(right)) => Ok(left.cmp(right)),
+        (ConditionValue::Text(left), ConditionValue::Text(right)) => Ok(left.cmp(right)),
+        (ConditionValue::Int(left), ConditionValue::Int(right)) => Ok(left.cmp(right)),
+        (ConditionValue::Bool(left), ConditionValue::Bool(right)) => Ok(left.cmp(right)),
         _ => {
             let message = format!("cannot order {} and {}", left.describe(), right.describe());
             Err(Stop::at(at, message))
@@ -398,7 +354,7 @@ fn compare(
         Comparison::In => contains()?,
         Comparison::NotIn => !contains()?,
     };
-    Ok(Compared::Known(holds))
+    Ok(ConditionValue::Bool(holds))
 }
 
 #[cfg(test)]
@@ -417,9 +373,9 @@ mod tests {
         variables.set("ALWAYS", true);
         variables.set(
             "several",
-            Variable::Many(vec!["x64".into(), Variable::Int(1)]),
+            ConditionValue::Many(vec!["x64".into(), ConditionValue::Int(1)]),
         );
-        variables.set("odd", Variable::Other(true));
+        variables.set("odd", ConditionValue::Other(true));
         variables
     }
 
@@ -533,7 +489,7 @@ mod tests {
     fn lenient(condition: &str, variant: Option<&str>) -> Truth {
         let mut variables = variables();
         variables.allow_unknown();
-        variables.set("nothing", Variable::None);
+        variables.set("nothing", ConditionValue::None);
         variables
             .evaluate(&parse(condition).unwrap(), variant)
             .unwrap()

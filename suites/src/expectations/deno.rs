@@ -12,6 +12,7 @@ use jsonc_parser::{CollectOptions, ParseOptions, parse_to_ast};
 
 use super::entries::{Entry, EntryFile, Naming};
 use super::outcomes::Outcomes;
+use super::skips::line_finder;
 use crate::syntax::python::{Diagnostic, Problem};
 
 /// The keys that say whether a test runs on some machines: the system, and the architecture if only one is meant.
@@ -47,18 +48,12 @@ fn read_into(file: &mut EntryFile, text: &str) -> Result<(), Problem> {
         .value
         .as_ref()
         .and_then(|all| all.as_object()?.get_object("tests"));
-    let mut line = 1;
-    let mut counted = 0;
+    let line_of = line_finder(text);
     for test in &tests
         .ok_or_else(|| Problem::new(0, "expected an object with the key \"tests\""))?
         .properties
     {
-        line += text
-            .get(counted..test.start())
-            .unwrap_or_default()
-            .matches('\n')
-            .count();
-        counted = test.start();
+        let line = line_of(test.start());
         let mut entry = Entry::new(test.name.as_str(), line, Outcomes::PASS);
         let mut skipped = false;
         for key in &object(&test.value)?.properties {
@@ -69,14 +64,10 @@ fn read_into(file: &mut EntryFile, text: &str) -> Result<(), Problem> {
                     .push(format!("{path}:{line}: unknown key '{name}'"));
             }
         }
-        file.entries.push(Entry {
-            outcomes: if skipped {
-                Outcomes::SKIP
-            } else {
-                entry.outcomes
-            },
-            ..entry
-        });
+        if skipped {
+            entry.outcomes = Outcomes::SKIP;
+        }
+        file.entries.push(entry);
     }
     Ok(())
 }
@@ -139,11 +130,9 @@ fn expected(value: &Value<'_>, what: &str) -> Problem {
 }
 
 fn object<'v, 'a>(value: &'v Value<'a>) -> Result<&'v Object<'a>, Problem> {
-    if let Value::Object(object) = value {
-        Ok(object)
-    } else {
-        Err(expected(value, "an object"))
-    }
+    value
+        .as_object()
+        .ok_or_else(|| expected(value, "an object"))
 }
 
 fn boolean(value: &Value<'_>) -> Result<bool, Problem> {
@@ -179,7 +168,10 @@ mod tests {
         }}"#;
         let file = Arc::new(read(Path::new("config.jsonc"), text).unwrap());
         assert_eq!(file.warnings, ["config.jsonc:5: unknown key 'new'"]);
-        let all = Expectations::new(StatusFile::default(), vec![Layer::new(&file, "s")]);
+        let all = Expectations {
+            own: StatusFile::default(),
+            layers: vec![Layer::new(&file, "s")],
+        };
         let outcomes = ["a", "b", "c", "d", "e", "f"]
             .map(|test| all.outcomes(Subject::named(test)).to_string());
         assert_eq!(

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use flotilla_messages::SubtestRule;
 use flotilla_messages::subtests::WPT;
@@ -41,7 +42,7 @@ impl<'a> Subject<'a> {
 }
 
 /// The expectation for some tests in an expectations file.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Entry {
     /// A test, a pattern or a directory, as written but for quotes.
     pub text: String,
@@ -79,19 +80,9 @@ impl Entry {
     pub fn new(text: impl Into<String>, line: usize, outcomes: Outcomes) -> Self {
         Self {
             text: text.into(),
-            quoted: false,
-            condition: String::new(),
             line,
             outcomes,
-            flags: Vec::new(),
-            settings: TestSettings::default(),
-            reason: None,
-            variant: None,
-            variant_name: None,
-            half: None,
-            test: None,
-            except: Vec::new(),
-            subtests: None,
+            ..Self::default()
         }
     }
 
@@ -128,21 +119,19 @@ impl Entry {
     /// True if the entry applies to a variant and mode of a test. With `None`, before variants are known, only general
     /// entries apply.
     fn concerns(&self, part: Option<(usize, bool)>) -> bool {
-        match part {
-            None => self.is_general(),
-            Some((variant, strict)) => {
-                let half = if strict { Half::Strict } else { Half::Sloppy };
-                self.variant.is_none_or(|own| own == variant)
-                    && self.half.is_none_or(|own| own == half)
-            }
-        }
+        let Some((variant, strict)) = part else {
+            return self.is_general();
+        };
+        self.variant.is_none_or(|own| own == variant) && self.covers_mode(strict)
+    }
+
+    fn covers_mode(&self, strict: bool) -> bool {
+        self.half.is_none_or(|own| (own == Half::Strict) == strict)
     }
 
     /// True if the entry of a plain list applies to the variant of this name, in this mode.
     pub fn covers(&self, variant: &str, strict: bool) -> bool {
-        let half = if strict { Half::Strict } else { Half::Sloppy };
-        self.half.is_none_or(|own| own == half)
-            && self.variant_name.as_ref().is_none_or(|own| own == variant)
+        self.covers_mode(strict) && self.variant_name.as_ref().is_none_or(|own| own == variant)
     }
 
     /// True if the entry applies to all variants and modes.
@@ -152,16 +141,17 @@ impl Entry {
 }
 
 /// How the names in a file are interpreted.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Naming {
     /// As names within this suite: the file belongs to it.
     Within(String),
     /// As names that begin with the suite, in any of the forms that people use.
+    #[default]
     Across,
 }
 
 /// An expectations file as it applies to one run.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct EntryFile {
     /// The file's path.
     pub path: PathBuf,
@@ -210,16 +200,7 @@ impl EntryFile {
         Self {
             path: path.into(),
             naming,
-            test262_dirs: Vec::new(),
-            plain: false,
-            is_imported: false,
-            literal: false,
-            entries: Vec::new(),
-            has_bare_directories: false,
-            features: SkippedFeatures::default(),
-            feature_flags: Vec::new(),
-            unlisted: None,
-            warnings: Vec::new(),
+            ..Self::default()
         }
     }
 
@@ -246,14 +227,14 @@ impl EntryFile {
 
     /// Converts a status file.
     pub fn from_status(status: &StatusFile, naming: Naming) -> Self {
-        let mut file = Self::new(status.path(), naming);
+        let mut file = Self::new(&status.path, naming);
         file.literal = true;
-        file.warnings = status.warnings().to_vec();
+        file.warnings = status.warnings.clone();
         // An entry holds or does not. What may hold, in a tree newer than the known versions, is left out.
         let left_out =
             |problem: &String| format!("{problem}; ignored in a file for --expectations");
         file.warnings
-            .extend(status.not_understood().iter().map(left_out));
+            .extend(status.not_understood.iter().map(left_out));
         let notable = Outcomes::FAIL
             | Outcomes::FAIL_OK
             | Outcomes::CRASH
@@ -263,7 +244,7 @@ impl EntryFile {
             let sources = || {
                 rule.sources
                     .iter()
-                    .filter_map(|source| status.sources().get(*source))
+                    .filter_map(|source| status.sources.get(*source))
             };
             // If several rules share a name, point to the one that users look for.
             let Some(source) = sources()
@@ -497,29 +478,25 @@ impl Index {
 /// An expectations file, indexed for one suite.
 #[derive(Clone, Debug)]
 pub struct Layer {
-    file: std::sync::Arc<EntryFile>,
+    /// The file.
+    pub file: Arc<EntryFile>,
     index: Index,
-    /// True if any entry has settings.
-    has_settings: bool,
+    /// True if any entry has settings for its tests.
+    pub(super) has_settings: bool,
     /// True if any entry is about subtests.
-    has_subtests: bool,
+    pub(super) has_subtests: bool,
 }
 
 impl Layer {
     /// Indexes a file for a suite.
-    pub fn new(file: &std::sync::Arc<EntryFile>, suite: &str) -> Self {
+    pub fn new(file: &Arc<EntryFile>, suite: &str) -> Self {
         let has_settings = file.entries.iter().any(|entry| !entry.settings.is_empty());
         Self {
             index: file.index(suite),
-            file: std::sync::Arc::clone(file),
+            file: Arc::clone(file),
             has_settings,
             has_subtests: file.entries.iter().any(|entry| entry.subtests.is_some()),
         }
-    }
-
-    /// Returns the file.
-    pub fn file(&self) -> &std::sync::Arc<EntryFile> {
-        &self.file
     }
 
     /// Returns the entries that apply to a test in one variant (an index into the run's variants) and mode (true:
@@ -539,16 +516,6 @@ impl Layer {
         entries
             .filter(move |entry| entry.concerns(part))
             .chain(unlisted)
-    }
-
-    /// True if any entry has settings for its tests.
-    pub fn has_settings(&self) -> bool {
-        self.has_settings
-    }
-
-    /// True if any entry is about subtests.
-    pub fn has_subtests(&self) -> bool {
-        self.has_subtests
     }
 
     /// Returns the entries that match a test in any variant and mode, as indices into the file's entries. One can occur

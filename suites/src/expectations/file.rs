@@ -5,12 +5,15 @@ use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
 use super::outcomes::Outcomes;
+use crate::kit::unique;
 
 /// A status file as it applies to one run.
 #[derive(Clone, Debug, Default)]
 pub struct StatusFile {
-    pub(super) path: PathBuf,
-    pub(super) sources: Vec<SourceRule>,
+    /// The file's path.
+    pub path: PathBuf,
+    /// The rules in source order, without those of sections that do not hold in this run.
+    pub sources: Vec<SourceRule>,
     pub(super) always: Rules,
     /// The rules of each of the run's variants, in their order.
     pub(super) per_variant: Vec<Rules>,
@@ -18,10 +21,14 @@ pub struct StatusFile {
     /// newer than the known versions. First the rules for all variants, then those of each of the run's variants.
     pub(super) may: (Rules, Vec<Rules>),
     pub(super) has_flags: bool,
-    /// True if its rules were added with the names of their tests.
-    pub(super) is_resolved: bool,
-    pub(super) warnings: Vec<String>,
-    pub(super) not_understood: Vec<String>,
+    /// True if its rules were added with the names of their tests. Rules that match no test are then among its warnings
+    /// already.
+    pub is_resolved: bool,
+    /// Warnings, each with its file and line: words that are neither known nor flags, which V8 ignores
+    /// silently, and malformed lines.
+    pub warnings: Vec<String>,
+    /// What is not understood in a tree that is newer than the known versions, each with its file and line.
+    pub not_understood: Vec<String>,
 }
 
 impl StatusFile {
@@ -47,40 +54,9 @@ impl StatusFile {
         self.sources.push(source);
     }
 
-    /// Adds to the [warnings](Self::warnings).
-    pub fn warn(&mut self, warning: String) {
-        self.warnings.push(warning);
-    }
-
-    /// Whether rules that match no test are among its warnings already.
-    pub fn is_resolved(&self) -> bool {
-        self.is_resolved
-    }
-
     /// Returns the path of the file that has one of its rules.
     pub fn path_of<'a>(&'a self, rule: &'a SourceRule) -> &'a Path {
         rule.file.as_deref().unwrap_or(&self.path)
-    }
-
-    /// Returns the file's path.
-    pub fn path(&self) -> &Path {
-        &self.path
-    }
-
-    /// Returns warnings, each with its file and line: words that are neither known nor flags, which V8 ignores
-    /// silently, and malformed lines.
-    pub fn warnings(&self) -> &[String] {
-        &self.warnings
-    }
-
-    /// Returns what is not understood in a tree that is newer than the known versions, each with its file and line.
-    pub fn not_understood(&self) -> &[String] {
-        &self.not_understood
-    }
-
-    /// Returns the rules in source order, without those of sections that do not hold in this run.
-    pub fn sources(&self) -> &[SourceRule] {
-        &self.sources
     }
 
     /// Returns the joined rules, each with its text and the index of its variant (`None`: all variants).
@@ -127,16 +103,13 @@ impl StatusFile {
 
     /// Returns the flags that rules give a test.
     pub fn flags(&self, test: &str, variant: Option<usize>) -> Vec<String> {
-        let mut flags: Vec<String> = Vec::new();
         if !self.has_flags {
-            return flags;
+            return Vec::new();
         }
-        for flag in self.matching(test, variant).flat_map(|rule| &rule.flags) {
-            if !flags.contains(flag) {
-                flags.push(flag.clone());
-            }
-        }
-        flags
+        unique(
+            self.matching(test, variant)
+                .flat_map(|rule| rule.flags.clone()),
+        )
     }
 
     /// Returns the rules for a test for which it is unknown whether they hold, or what all of their words mean.
@@ -176,7 +149,7 @@ fn union<'a>(rules: impl Iterator<Item = &'a Rule>) -> Outcomes {
 }
 
 /// A rule as it stands in the file, for use in listings and warnings.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SourceRule {
     /// The rule's text: a test's name, or a prefix and `*`.
     pub rule: String,
@@ -202,12 +175,9 @@ impl SourceRule {
         Self {
             rule: rule.into(),
             condition: condition.into(),
-            inner_conditions: Vec::new(),
-            file: None,
             line,
             outcomes,
-            flags: Vec::new(),
-            unknown: None,
+            ..Self::default()
         }
     }
 }
@@ -384,7 +354,7 @@ mod tests {
         );
         assert_eq!(file.outcomes("a").to_string(), "PASS, SKIP, SLOW");
         assert!(file.outcomes("b").is_empty());
-        assert_eq!(file.sources().len(), 1, "a rule without outcomes is none");
+        assert_eq!(file.sources.len(), 1, "a rule without outcomes is none");
     }
 
     #[test]
@@ -398,7 +368,7 @@ mod tests {
         assert_eq!(file.outcomes_of_variant("b", 0).to_string(), "PASS, FAIL");
         assert_eq!(file.outcomes_of_variant("b", 1).to_string(), "PASS");
         let default_only = try_read(text, &["default"]).unwrap();
-        assert!(default_only.sources().is_empty());
+        assert!(default_only.sources.is_empty());
     }
 
     #[test]
@@ -415,7 +385,7 @@ mod tests {
         assert_eq!(file.outcomes("a").to_string(), "PASS");
         let odd = read("[[ALWAYS, {'a': ['FIAL']}]]");
         assert_eq!(
-            odd.warnings(),
+            odd.warnings,
             ["t.status:1: unknown outcome 'FIAL', ignored; did you mean 'FAIL'?"]
         );
     }

@@ -12,13 +12,15 @@ use super::entries::{Entry, Layer, Subject};
 use super::file::StatusFile;
 use super::outcomes::Outcomes;
 use super::table::TestSettings;
+use crate::kit::unique;
 
 /// The expectations for one suite: its own status file, overridden by the layers given on top of it.
 #[derive(Clone, Debug, Default)]
 pub struct Expectations {
-    own: StatusFile,
-    /// Later layers override earlier ones.
-    layers: Vec<Layer>,
+    /// The suite's own status file.
+    pub own: StatusFile,
+    /// The layers on top of the status file; later ones override earlier ones.
+    pub layers: Vec<Layer>,
 }
 
 /// A rule or entry that applies to a test, with its location.
@@ -39,24 +41,9 @@ pub struct AppliedRule<'a> {
 }
 
 impl Expectations {
-    /// Combines a suite's own status file with the layers on top of it. Later layers override earlier ones.
-    pub fn new(own: StatusFile, layers: Vec<Layer>) -> Self {
-        Self { own, layers }
-    }
-
-    /// Returns the suite's own status file.
-    pub fn own(&self) -> &StatusFile {
-        &self.own
-    }
-
-    /// Returns the layers on top of the status file; later ones override earlier ones.
-    pub fn layers(&self) -> &[Layer] {
-        &self.layers
-    }
-
     /// Returns the paths of the status file and of the layers, which may be relative to the root.
     pub fn files(&self) -> impl Iterator<Item = &Path> {
-        let layers = self.layers.iter().map(|layer| layer.file().path.as_path());
+        let layers = self.layers.iter().map(|layer| layer.file.path.as_path());
         let all = layers.chain([self.own.path.as_path()]);
         all.filter(|path| !path.as_os_str().is_empty())
     }
@@ -105,12 +92,7 @@ impl Expectations {
         part: Option<(usize, bool)>,
     ) -> Outcomes {
         self.layers.iter().fold(below, |below, layer| {
-            let layer_outcomes = layer_outcomes(layer, test, part);
-            if layer_outcomes.has(Outcomes::DECIDING) {
-                below.difference(Outcomes::DECIDING) | layer_outcomes
-            } else {
-                below | layer_outcomes
-            }
+            layer_outcomes(layer, test, part).over(below)
         })
     }
 
@@ -118,13 +100,13 @@ impl Expectations {
     pub fn skips_features(&self) -> bool {
         self.layers
             .iter()
-            .any(|layer| !layer.file().features.is_empty())
+            .any(|layer| !layer.file.features.is_empty())
     }
 
     /// Returns the rule that skips a test with these features, if there is one.
     pub fn feature_rule(&self, features: &[String]) -> Option<AppliedRule<'_>> {
         self.layers.iter().find_map(|layer| {
-            let file = layer.file();
+            let file = &layer.file;
             let entry = features
                 .iter()
                 .find_map(|feature| file.features.entry_for(feature))?;
@@ -136,22 +118,17 @@ impl Expectations {
     pub fn has_feature_flags(&self) -> bool {
         self.layers
             .iter()
-            .any(|layer| !layer.file().feature_flags.is_empty())
+            .any(|layer| !layer.file.feature_flags.is_empty())
     }
 
     /// Returns the flags that layers give to a test with these features.
     pub fn feature_flags(&self, features: &[String]) -> Vec<String> {
-        let mut flags = Vec::new();
-        for (feature, flag) in self
+        let all = self
             .layers
             .iter()
-            .flat_map(|layer| &layer.file().feature_flags)
-        {
-            if features.contains(feature) && !flags.contains(flag) {
-                flags.push(flag.clone());
-            }
-        }
-        flags
+            .flat_map(|layer| &layer.file.feature_flags);
+        let needed = all.filter(|(feature, _)| features.contains(feature));
+        unique(needed.map(|(_, flag)| flag.clone()))
     }
 
     /// Returns the flags for a test in one variant, or without a variant (`None`).
@@ -162,19 +139,15 @@ impl Expectations {
             .layers
             .iter()
             .flat_map(|layer| layer.matching(test, part));
-        for flag in more.flat_map(|entry| &entry.flags) {
-            if !flags.contains(flag) {
-                flags.push(flag.clone());
-            }
-        }
-        flags
+        flags.extend(more.flat_map(|entry| entry.flags.clone()));
+        unique(flags)
     }
 
     /// Returns what the layers expect of the subtests of a test in one variant, the lowest first.
     pub fn subtest_rules(&self, test: Subject<'_>, variant: Option<usize>) -> Vec<SubtestRule> {
         let mut rules = Vec::new();
         let part = variant.map(|variant| (variant, false));
-        for layer in self.layers.iter().filter(|layer| layer.has_subtests()) {
+        for layer in self.layers.iter().filter(|layer| layer.has_subtests) {
             let mut entries: Vec<&Entry> = layer.matching(test, part).collect();
             // A line about this test alone, or about one variant, overrides more general ones, wherever it stands.
             entries.sort_by_key(|entry| (!entry.is_pattern(), entry.variant.is_some(), entry.line));
@@ -191,7 +164,7 @@ impl Expectations {
         strict: bool,
     ) -> TestSettings {
         let part = variant.map(|variant| (variant, strict));
-        let layers = self.layers.iter().filter(|layer| layer.has_settings());
+        let layers = self.layers.iter().filter(|layer| layer.has_settings);
         let mut settings = TestSettings::default();
         for layer in layers {
             // The index finds whole names before patterns, whatever their order in the file.
@@ -222,7 +195,7 @@ impl Expectations {
                 .matching(test, part)
                 .find(|entry| entry.outcomes.has(sought))
             {
-                return Some(AppliedRule::from_entry(entry, layer.file().path.as_path()));
+                return Some(AppliedRule::from_entry(entry, layer.file.path.as_path()));
             }
             if in_force.has(Outcomes::DECIDING) && words.difference(Outcomes::DECIDING).is_empty() {
                 return None;
@@ -245,17 +218,13 @@ fn layer_outcomes(layer: &Layer, test: Subject<'_>, part: Option<(usize, bool)>)
     let mut all = Outcomes::default();
     let mut of_variant = Outcomes::default();
     for entry in layer.matching(test, part) {
-        *(if entry.variant_name.is_some() {
-            &mut of_variant
+        if entry.variant_name.is_some() {
+            of_variant |= entry.outcomes;
         } else {
-            &mut all
-        }) |= entry.outcomes;
+            all |= entry.outcomes;
+        }
     }
-    if of_variant.has(Outcomes::DECIDING) {
-        all.difference(Outcomes::DECIDING) | of_variant
-    } else {
-        all | of_variant
-    }
+    of_variant.over(all)
 }
 
 impl<'a> AppliedRule<'a> {
@@ -315,7 +284,10 @@ mod tests {
             file.entries = entries.clone();
             Layer::new(&Arc::new(file), "s")
         };
-        Expectations::new(own, layers.iter().map(layer).collect())
+        Expectations {
+            own,
+            layers: layers.iter().map(layer).collect(),
+        }
     }
 
     fn entry(text: &str, outcomes: Outcomes) -> Entry {

@@ -16,7 +16,7 @@
 
 use flotilla_messages::nearest::{hint, nearest};
 
-use super::condition::{Variable, Variables};
+use super::condition::{ConditionValue, Variables};
 use super::file::{Rule, SourceRule, StatusFile};
 use super::outcomes::{Outcomes, Vocabulary};
 use super::reader::Reading;
@@ -306,11 +306,11 @@ impl<'a> LineParser<'a> {
 }
 
 /// Returns the value of one side of `==`.
-fn side<'a>(expr: &'a LineExpr, variables: &'a Variables) -> Result<Variable, Problem> {
+fn side<'a>(expr: &'a LineExpr, variables: &'a Variables) -> Result<ConditionValue, Problem> {
     match &expr.kind {
-        LineExprKind::Word(word) => Ok(Variable::Text(word.clone())),
+        LineExprKind::Word(word) => Ok(ConditionValue::Text(word.clone())),
         LineExprKind::Variable(name) => variable(name, expr, variables).cloned(),
-        LineExprKind::Constant(value) => Ok(Variable::Bool(*value)),
+        LineExprKind::Constant(value) => Ok(ConditionValue::Bool(*value)),
         _ => Err(Problem::new(
             expr.at,
             "'==' and '!=' compare words and variables",
@@ -322,7 +322,7 @@ fn variable<'a>(
     name: &str,
     expr: &LineExpr,
     variables: &'a Variables,
-) -> Result<&'a Variable, Problem> {
+) -> Result<&'a ConditionValue, Problem> {
     variables
         .get(name)
         .ok_or_else(|| Problem::new(expr.at, format!("unknown variable '${name}'")))
@@ -336,7 +336,7 @@ fn holds(expr: &LineExpr, variables: &Variables) -> Result<bool, Problem> {
         LineExprKind::Either(a, b) => holds(a, variables)? || holds(b, variables)?,
         LineExprKind::Equal(a, b, equal) => (side(a, variables)? == side(b, variables)?) == *equal,
         LineExprKind::Variable(name) => match variable(name, expr, variables)? {
-            Variable::Bool(value) => *value,
+            ConditionValue::Bool(value) => *value,
             _ => {
                 return Err(Problem::new(
                     expr.at,
@@ -443,7 +443,7 @@ mod tests {
             (why.condition.as_str(), why.line),
             ("$arch == x64 && $isolates != true", 11)
         );
-        assert!(file.warnings().is_empty(), "{:?}", file.warnings());
+        assert!(file.warnings.is_empty(), "{:?}", file.warnings);
     }
 
     #[test]
@@ -484,7 +484,7 @@ mod tests {
         assert!(problem(&format!("a: {}", "(".repeat(10_000))).contains("more than 64"));
         let odd = try_read("nonsense here\na: FIAL\n").unwrap();
         assert_eq!(
-            odd.warnings(),
+            odd.warnings,
             [
                 "t.status:1: malformed line 'nonsense here'",
                 "t.status:2: unknown outcome 'FIAL', ignored; did you mean 'FAIL'?"

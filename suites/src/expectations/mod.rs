@@ -29,7 +29,7 @@ pub mod skips;
 pub mod subtests;
 pub mod table;
 
-pub use condition::{Variable, Variables};
+pub use condition::{ConditionValue, Variables};
 pub use entries::{Entry, EntryFile, Naming, Subject};
 pub use file::{Rule, SourceRule, StatusFile};
 pub use layers::{AppliedRule, Expectations};

@@ -155,6 +155,14 @@ impl Outcomes {
         expected
     }
 
+    /// Adds these words to those `below`. [Deciding](Self::DECIDING) words replace all deciding ones there.
+    pub(super) fn over(self, mut below: Self) -> Self {
+        if self.has(Self::DECIDING) {
+            below.remove(Self::DECIDING);
+        }
+        below | self
+    }
+
     /// True if the set contains PASS, but neither FAIL nor FAIL_OK.
     fn lone_pass(self) -> bool {
         self.has(Self::PASS) && !self.has(Self::FAIL | Self::FAIL_OK)

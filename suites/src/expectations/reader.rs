@@ -9,26 +9,14 @@ use super::condition::{Truth, Variables};
 use super::file::{Rule, Rules, SourceRule, StatusFile};
 use super::lines;
 use super::outcomes::{Outcomes, Vocabulary};
+use super::skips::line_finder;
 use crate::syntax::python::{Diagnostic, Expr, Kind, Problem, parse};
 
-/// Converts byte offsets to line numbers, from 1. Contains the offset of each newline.
-pub(super) struct Lines(Vec<usize>);
-
-impl Lines {
-    pub(super) fn new(text: &str) -> Self {
-        Self(memchr::memchr_iter(b'\n', text.as_bytes()).collect())
-    }
-
-    fn line_at(&self, at: usize) -> usize {
-        self.0.partition_point(|newline| *newline < at) + 1
-    }
-}
-
-pub(super) struct Reader<'a> {
-    pub(super) text: &'a str,
-    pub(super) reading: Reading<'a>,
-    pub(super) lines: Lines,
-    pub(super) file: StatusFile,
+struct Reader<'a> {
+    text: &'a str,
+    reading: Reading<'a>,
+    line_of: &'a dyn Fn(usize) -> usize,
+    file: StatusFile,
 }
 
 /// A section's condition, and the variant for which it holds if it depends on the variant.
@@ -52,7 +40,7 @@ struct Parsed {
 }
 
 impl Reader<'_> {
-    pub(super) fn read(&mut self) -> Result<(), Problem> {
+    fn read(&mut self) -> Result<(), Problem> {
         let content = parse(self.text)?;
         // In a newer tree, unknown words are reported where they are used.
         if !self.reading.variables.allows_unknown() {
@@ -142,7 +130,7 @@ impl Reader<'_> {
         let warning = format!(
             "{}:{}: {}: {consequence}",
             self.file.path.display(),
-            self.lines.line_at(problem.at),
+            (self.line_of)(problem.at),
             problem.message
         );
         if !self.file.not_understood.contains(&warning) {
@@ -211,7 +199,7 @@ impl Reader<'_> {
                 // V8 5 looks up flags by whole names only.
                 parsed.rule.flags.clear();
             }
-            let line = self.lines.line_at(key.at);
+            let line = (self.line_of)(key.at);
             // In a newer tree a rule has two parts: the words that certainly hold, and those behind
             // a condition that is not understood. If the section's own condition is not understood
             // either, the whole rule only may hold.
@@ -271,14 +259,10 @@ impl Reader<'_> {
         };
         rule.sources = vec![self.file.sources.len()];
         self.file.sources.push(SourceRule {
-            rule: text.to_owned(),
-            condition: section.condition.into(),
             inner_conditions,
-            file: None,
-            line,
-            outcomes: rule.outcomes,
             flags: rule.flags.clone(),
             unknown,
+            ..SourceRule::new(text, section.condition, line, rule.outcomes)
         });
         rules.add(text, rule, Outcomes::join);
     }
@@ -307,18 +291,16 @@ impl Reader<'_> {
         section: &Section<'_>,
         parsed: &mut Parsed,
     ) -> Result<(), Problem> {
-        match &list.kind {
-            Kind::List(items) | Kind::Tuple(items) | Kind::Set(items) => {
-                for item in items {
-                    match &item.kind {
-                        Kind::List(parts) => self.conditional(item, parts, section, parsed)?,
-                        _ => self.outcome(item, parsed)?,
-                    }
-                }
-                Ok(())
+        let (Kind::List(items) | Kind::Tuple(items) | Kind::Set(items)) = &list.kind else {
+            return Err(Problem::new(list.at, "expected a list of outcomes"));
+        };
+        for item in items {
+            match &item.kind {
+                Kind::List(parts) => self.conditional(item, parts, section, parsed)?,
+                _ => self.outcome(item, parsed)?,
             }
-            _ => Err(Problem::new(list.at, "expected a list of outcomes")),
         }
+        Ok(())
     }
 
     fn conditional(
@@ -395,7 +377,7 @@ impl Reader<'_> {
                 let place = format!(
                     "{}:{}",
                     self.file.path.display(),
-                    self.lines.line_at(outcome.at)
+                    (self.line_of)(outcome.at)
                 );
                 let warning = match Outcomes::known_to(text) {
                     Some(versions) => {
@@ -478,7 +460,7 @@ impl StatusFile {
                 let mut reader = Reader {
                     text,
                     reading,
-                    lines: Lines::new(text),
+                    line_of: &line_finder(text),
                     file,
                 };
                 reader.read().map(|()| reader.file)
@@ -490,7 +472,7 @@ impl StatusFile {
 }
 
 /// The condition that always holds. It is the only condition that is written without quotes.
-pub(super) const ALWAYS: &str = "ALWAYS";
+const ALWAYS: &str = "ALWAYS";
 
 /// The context in which a status file is read.
 #[derive(Clone, Copy, Debug)]
@@ -512,7 +494,7 @@ pub struct Reading<'a> {
 
 impl Reading<'_> {
     /// True if status files may use `word`.
-    pub(super) fn knows(&self, word: &str) -> bool {
+    fn knows(&self, word: &str) -> bool {
         match self.keywords {
             Some(keywords) => keywords.iter().any(|known| known == word),
             None => word == ALWAYS || self.vocabulary.word(word).is_some(),
@@ -520,7 +502,7 @@ impl Reading<'_> {
     }
 
     /// Returns the error message for a word that status files may not use.
-    pub(super) fn unknown_word(&self, word: &str) -> String {
+    fn unknown_word(&self, word: &str) -> String {
         if let Some(versions) = Outcomes::known_to(word) {
             return format!("unknown outcome '{word}': it exists only in {versions}");
         }

@@ -20,46 +20,36 @@ use super::skips::{feature_entry, line_finder};
 use crate::syntax::python::{Diagnostic, Problem, parse};
 
 /// An `[[expect]]` table. If it has only `tests`, `when` and `reason`, its tests are expected to fail.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields, default)]
 pub struct Expect {
     /// The tests: names or globs, as on the command line.
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     tests: Option<OneOrMany>,
     /// Features of test262, whose tests are skipped. The outcome must be SKIP.
-    #[serde(default)]
     features: OneOrMany,
     /// The condition under which the table applies, as in status files.
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "String"))]
     when: Option<Spanned<String>>,
     /// The expected outcomes. FAIL if the table sets nothing else.
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     outcomes: Option<OneOrMany>,
     /// The reason for the expectation.
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "String"))]
     reason: Option<String>,
     /// Flags for the tests.
-    #[serde(default)]
     flags: Vec<String>,
     /// The time limit in seconds, without factors.
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "f64"))]
     timeout: Option<Spanned<f64>>,
     /// How often to rerun a test after an unexpected outcome.
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "u32"))]
     retries: Option<u32>,
     /// The group. Tests of a group never run at the same time, on any machine.
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "String"))]
     group: Option<Spanned<String>>,
     /// The command that prepares a machine for the tests.
-    #[serde(default)]
     #[cfg_attr(test, schemars(with = "OneOrMany"))]
     setup: Option<OneOrMany>,
 }
@@ -76,7 +66,7 @@ impl Expect {
             .as_ref()
             .filter(|group| group.get_ref().trim().is_empty())
         {
-            return Err(Problem::new(group.span().start, "a group needs a name"));
+            return Err(Problem::in_value(group, "a group needs a name"));
         }
         Ok(TestSettings {
             timeout: self.timeout.as_ref().map(seconds).transpose()?,
@@ -96,9 +86,8 @@ pub type ReadSetup<'a> = &'a dyn Fn(&OneOrMany) -> Result<SetupCommand, Problem>
 /// # Errors
 /// Always.
 pub fn no_setup(command: &OneOrMany) -> Result<SetupCommand, Problem> {
-    let at = command.texts.first().map_or(0, |text| text.span().start);
     Err(Problem::new(
-        at,
+        command.start(),
         "only a suite.toml and the SUITE.expect.toml beside it can have a setup command",
     ))
 }
@@ -108,7 +97,7 @@ pub fn no_setup(command: &OneOrMany) -> Result<SetupCommand, Problem> {
 /// # Errors
 /// A value that is not more than 0.
 pub fn seconds(value: &Spanned<f64>) -> Result<Duration, Problem> {
-    time_limit(*value.get_ref()).map_err(|message| Problem::new(value.span().start, message))
+    time_limit(*value.get_ref()).map_err(|message| Problem::in_value(value, message))
 }
 
 /// As [`seconds`], for a value without a position.
@@ -139,11 +128,18 @@ pub struct OneOrMany {
     pub is_list: bool,
 }
 
+impl OneOrMany {
+    /// Returns the offset of the first text in the file, or 0 if there is none.
+    pub fn start(&self) -> usize {
+        self.texts.first().map_or(0, |text| text.span().start)
+    }
+}
+
 impl<'de> Deserialize<'de> for OneOrMany {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct Texts;
         impl<'de> Visitor<'de> for Texts {
-            type Value = (Vec<Spanned<String>>, bool);
+            type Value = OneOrMany;
 
             fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 f.write_str("a string or a list of strings")
@@ -151,7 +147,10 @@ impl<'de> Deserialize<'de> for OneOrMany {
 
             fn visit_str<E: de::Error>(self, text: &str) -> Result<Self::Value, E> {
                 // The span is known only once the whole value is read.
-                Ok((vec![Spanned::new(0..0, text.to_owned())], false))
+                Ok(OneOrMany {
+                    texts: vec![Spanned::new(0..0, text.to_owned())],
+                    is_list: false,
+                })
             }
 
             fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Self::Value, A::Error> {
@@ -159,10 +158,13 @@ impl<'de> Deserialize<'de> for OneOrMany {
                 while let Some(text) = items.next_element()? {
                     texts.push(text);
                 }
-                Ok((texts, true))
+                Ok(OneOrMany {
+                    texts,
+                    is_list: true,
+                })
             }
         }
-        struct TableValue((Vec<Spanned<String>>, bool));
+        struct TableValue(OneOrMany);
         impl<'de> Deserialize<'de> for TableValue {
             fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
                 deserializer.deserialize_any(Texts).map(Self)
@@ -170,14 +172,11 @@ impl<'de> Deserialize<'de> for OneOrMany {
         }
         let value = Spanned::<TableValue>::deserialize(deserializer)?;
         let span = value.span();
-        let TableValue((mut texts, is_list)) = value.into_inner();
-        if !is_list {
-            texts = texts
-                .into_iter()
-                .map(|text| Spanned::new(span.clone(), text.into_inner()))
-                .collect();
+        let TableValue(mut value) = value.into_inner();
+        if !value.is_list {
+            value.texts[0] = Spanned::new(span, value.texts[0].get_ref().clone());
         }
-        Ok(Self { texts, is_list })
+        Ok(value)
     }
 }
 
@@ -256,11 +255,11 @@ pub fn entries(
     for spanned in tables {
         let table = spanned.get_ref();
         if table.tests.is_none() && table.features.texts.is_empty() {
-            return Err(Problem::new(spanned.span().start, "missing field `tests`"));
+            return Err(Problem::in_value(spanned, "missing field `tests`"));
         }
         let mut outcomes = Outcomes::default();
         for text in table.outcomes.iter().flat_map(|outcomes| &outcomes.texts) {
-            let unknown = || Problem::new(text.span().start, unknown_word(text.get_ref()));
+            let unknown = || Problem::in_value(text, unknown_word(text.get_ref()));
             outcomes |= word(text.get_ref()).ok_or_else(unknown)?;
         }
         let settings = table.settings(setup)?;
@@ -332,30 +331,29 @@ fn holds(
     let start = place_in(text, &when.span(), condition);
     let evaluate = |variant| {
         let result = parse(condition).and_then(|expr| reading.variables.evaluate(&expr, variant));
-        result.map_err(|problem| Problem::new(start + problem.at, problem.message))
-    };
-    match evaluate(None)? {
-        Truth::Known(holds) => Ok(holds.then(|| vec![None])),
-        // The user's own files may use only what is known, even in a newer tree.
-        Truth::Unknown(problem) => Err(Problem::new(start + problem.at, problem.message)),
-        Truth::NeedsVariant => {
-            let mut held = Vec::new();
-            for variant in reading.all_variants {
-                let selected = reading
-                    .selected
-                    .iter()
-                    .position(|selected| selected == variant);
-                match evaluate(Some(variant))? {
-                    Truth::Known(true) => held.extend(selected.map(Some)),
-                    Truth::Known(false) | Truth::NeedsVariant => {}
-                    Truth::Unknown(problem) => {
-                        return Err(Problem::new(start + problem.at, problem.message));
-                    }
-                }
+        match result {
+            Ok(Truth::Known(holds)) => Ok(Some(holds)),
+            Ok(Truth::NeedsVariant) => Ok(None),
+            // The user's own files may use only what is known, even in a newer tree.
+            Ok(Truth::Unknown(problem)) | Err(problem) => {
+                Err(Problem::new(start + problem.at, problem.message))
             }
-            Ok(Some(held))
+        }
+    };
+    if let Some(holds) = evaluate(None)? {
+        return Ok(holds.then(|| vec![None]));
+    }
+    let mut held = Vec::new();
+    for variant in reading.all_variants {
+        if evaluate(Some(variant))? == Some(true) {
+            let selected = reading
+                .selected
+                .iter()
+                .position(|selected| selected == variant);
+            held.extend(selected.map(Some));
         }
     }
+    Ok(Some(held))
 }
 
 /// The settings that a table gives to its tests. Those that are not set stay as the suite has them.

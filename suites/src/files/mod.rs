@@ -7,6 +7,7 @@ pub mod python;
 pub mod select;
 pub mod walk;
 
+use std::fs::DirEntry;
 use std::path::Path;
 
 use flotilla_os::ReadRoot;
@@ -36,4 +37,17 @@ pub fn read_text(root: &ReadRoot, path: &Path) -> Result<String, ReadError> {
 pub fn read_text_if_there(root: &ReadRoot, path: &Path) -> Result<Option<String>, ReadError> {
     let bytes = root.read_if_there(path).map_err(ReadError::at(path))?;
     Ok(bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
+}
+
+/// Returns the entries of a directory, leaving out whatever cannot be read.
+pub fn entries(root: &ReadRoot, dir: impl AsRef<Path>) -> impl Iterator<Item = DirEntry> {
+    root.list(dir).into_iter().flatten().flatten()
+}
+
+/// Returns the sorted names in a directory, leaving out whatever cannot be read or is not UTF-8.
+pub fn names_in(root: &ReadRoot, dir: impl AsRef<Path>) -> Vec<String> {
+    let names = entries(root, dir).filter_map(|entry| entry.file_name().into_string().ok());
+    let mut names: Vec<String> = names.collect();
+    names.sort_unstable();
+    names
 }

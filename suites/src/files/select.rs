@@ -99,6 +99,14 @@ impl Selector {
         suite.starts_with(&start) || start.starts_with(&suite)
     }
 
+    /// Returns the same selector with the text that messages show for it.
+    pub fn with_text(self, text: &str) -> Self {
+        Self {
+            text: text.into(),
+            ..self
+        }
+    }
+
     /// True if the user typed it, rather than the name of a group or nothing.
     pub fn is_typed(&self) -> bool {
         self.origin != Origin::Group
@@ -139,14 +147,11 @@ impl NameFilter {
                 Pattern::Exact(name) => filter.exact.entry(name.clone()).or_default().push(i),
                 Pattern::Below(dir) => filter.below.push((format!("{dir}/"), i)),
                 Pattern::Components(pattern) => filter.components.push((Arc::clone(pattern), i)),
-                Pattern::Glob(glob) => filter.globs.push(NameGlob {
-                    glob: glob.clone(),
-                    before: String::new(),
-                    start: glob.literal_prefix(),
-                    selector: i,
-                }),
-                Pattern::Whole(glob) => {
-                    let before = format!("{}/", selector.suite);
+                Pattern::Glob(glob) | Pattern::Whole(glob) => {
+                    let before = match selector.pattern {
+                        Pattern::Whole(_) => format!("{}/", selector.suite),
+                        _ => String::new(),
+                    };
                     let start = glob
                         .literal_prefix()
                         .strip_prefix(&before)

@@ -4,7 +4,6 @@ use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
 
 use flotilla_messages::with_bytes_shown;
 use flotilla_os::{PathExt, ReadRoot};
@@ -106,7 +105,7 @@ pub fn walk(
         path: root.to_path_buf(),
         prefix: String::new(),
         utf8: true,
-        links: None,
+        links: Vec::new(),
     }];
     let mut name = String::new();
     while let Some(directory) = pending.pop() {
@@ -187,7 +186,7 @@ pub fn walk(
             // circle.
             let links = if is_link {
                 match directory.follow(&path) {
-                    Ok(Some(links)) => Some(links),
+                    Ok(Some(links)) => links,
                     Ok(None) => {
                         let path = path.display();
                         warnings.push(format!(
@@ -229,13 +228,8 @@ struct Directory {
     /// The prefix of its tests' names.
     prefix: String,
     utf8: bool,
-    links: Option<Rc<Link>>,
-}
-
-/// A symbolic link on the path to a directory: the real path of the directory that contains it, and the link before it.
-struct Link {
-    from: PathBuf,
-    before: Option<Rc<Link>>,
+    /// The real paths of the directories that contain the symbolic links on the way to this one.
+    links: Vec<PathBuf>,
 }
 
 /// The names of files with whether each is a link that leads nowhere, and the names of subdirectories with whether each
@@ -279,21 +273,12 @@ impl Directory {
     ///
     /// # Errors
     /// The target cannot be resolved.
-    fn follow(&self, path: &Path) -> std::io::Result<Option<Rc<Link>>> {
+    fn follow(&self, path: &Path) -> std::io::Result<Option<Vec<PathBuf>>> {
         let target = path.real_path()?;
-        let from = self.path.real_path()?;
-        let mut within = from.starts_with(&target);
-        let mut link = &self.links;
-        while let Some(Link { from, before }) = link.as_deref() {
-            within |= from.starts_with(&target);
-            link = before;
-        }
-        Ok((!within).then(|| {
-            Rc::new(Link {
-                from,
-                before: self.links.clone(),
-            })
-        }))
+        let mut links = self.links.clone();
+        links.push(self.path.real_path()?);
+        let is_cycle = links.iter().any(|from| from.starts_with(&target));
+        Ok((!is_cycle).then_some(links))
     }
 }
 

@@ -9,10 +9,11 @@ use flotilla_messages::untrusted::is_harmful;
 use flotilla_messages::{Arg, CrashRule, Program, System};
 use flotilla_os::ReadRoot;
 
+use super::Bound;
 use crate::expectations::{Syntax, Variables, Vocabulary};
 use crate::kit::error::OpenError;
 use crate::kit::options::{Options, Sharding, Shell, split_option};
-use crate::kit::owned;
+use crate::kit::{owned, text_arg};
 
 /// The variant that every tree has, and the group of suites that runs if none is named.
 pub const DEFAULT: &str = "default";
@@ -91,11 +92,7 @@ impl RunFacts {
     pub fn with_variant_flags(mut self) -> Result<Self, OpenError> {
         let Variants { all, aliases, .. } = &mut self.variants;
         for (name, flags) in &self.options.select.variant_flags {
-            let invalid = |reason| OpenError::Option {
-                option: "[variant-flags]",
-                value: name.clone(),
-                reason,
-            };
+            let invalid = |reason| OpenError::option("[variant-flags]", name, reason);
             let variant = Variant {
                 name: name.clone(),
                 flags: flags.clone(),
@@ -131,6 +128,17 @@ impl RunFacts {
         path.strip_prefix(self.root()).unwrap_or(path)
     }
 
+    /// Returns a path of a suite relative to the root.
+    ///
+    /// # Errors
+    /// The path is outside the tree, which binds the suite to this machine.
+    pub fn input_path(&self, path: &Path, suite: &str) -> Result<PathBuf, Bound> {
+        match path.strip_prefix(self.root()) {
+            Ok(path) => Ok(path.to_owned()),
+            Err(_) => Err(Bound::Suite(suite.to_owned())),
+        }
+    }
+
     /// Returns the time limit in seconds, with all factors that do not depend on the test.
     pub fn timeout(&self) -> f64 {
         self.options.timeout.map_or(self.rules.timeout, f64::from) * self.build.timeout_factor
@@ -157,7 +165,7 @@ impl RunFacts {
             (Shell::Path(path), _) if is_engine => at(path),
             (_, Some(dir)) => at(&dir.join(name)),
             (_, None) if is_engine => Program::Builtin,
-            (_, None) => Program::Shell(Arg::Text(name.into())),
+            (_, None) => Program::Shell(text_arg(name)),
         }
     }
 
@@ -182,7 +190,7 @@ impl RunFacts {
         } else if outdir.is_dir() {
             Some(outdir)
         } else {
-            (self.options.outdir == Options::default().outdir && usual.is_dir()).then_some(usual)
+            (!self.options.has_named_outdir() && usual.is_dir()).then_some(usual)
         }
     }
 
@@ -289,7 +297,7 @@ bitflags::bitflags! {
 }
 
 /// The build under test, and what it means for all tests.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Build {
     /// The build's directory; `None` if the tree has no build.
     pub dir: Option<PathBuf>,
@@ -324,9 +332,10 @@ impl Build {
 }
 
 /// The mode of a build.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Mode {
     /// Optimized, without checks.
+    #[default]
     Release,
     /// Optimized, with checks. Status files and time limits treat it as a debug build.
     ReleaseWithDchecks,
@@ -343,11 +352,7 @@ pub enum Mode {
 impl Mode {
     /// Returns the error for a value of `--mode` other than `debug` and `release`.
     pub fn unknown(mode: &str) -> OpenError {
-        OpenError::Option {
-            option: "--mode",
-            value: mode.into(),
-            reason: "expected debug or release".into(),
-        }
+        OpenError::option("--mode", mode, "expected debug or release")
     }
 
     /// Returns the name of the mode.

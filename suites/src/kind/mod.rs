@@ -122,15 +122,6 @@ pub struct Candidate<'a> {
     pub open: Box<dyn Open + 'a>,
 }
 
-impl fmt::Debug for Candidate<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Candidate")
-            .field("name", &self.name)
-            .field("dir", &self.dir)
-            .finish_non_exhaustive()
-    }
-}
-
 /// Inputs for opening a suite that its kind does not know itself.
 #[derive(Debug)]
 pub struct Opening<'a> {

@@ -9,6 +9,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::expectations::Outcomes;
+use crate::kit::text_arg;
 
 /// A test as the tree's own runner would run it. The scripts `own_listing.py` print these.
 #[derive(Clone, Debug, Deserialize)]
@@ -97,11 +98,11 @@ pub fn portable_arg(word: &str, root: &Path) -> Arg {
         return Arg::below(root, word.as_ref());
     }
     let Some((before, rest)) = word.split_once(&format!("{}/", root.display())) else {
-        return Arg::Text(word.into());
+        return text_arg(word);
     };
     // Windows has no other machines, and its paths would be escaped twice.
     if System::HOST == System::Windows {
-        return Arg::Text(word.into());
+        return text_arg(word);
     }
     let path = rest.trim_end_matches('"');
     Arg::Embedded {

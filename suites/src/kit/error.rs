@@ -246,19 +246,8 @@ pub enum OpenError {
     #[error(transparent)]
     Host(#[from] HostError),
     /// A file or directory cannot be read.
-    #[error("cannot read {}: {source}", with_bytes_shown(.path.as_os_str().as_encoded_bytes()))]
-    Read {
-        /// The file or directory.
-        path: PathBuf,
-        /// The I/O error.
-        source: io::Error,
-    },
-}
-
-impl From<ReadError> for OpenError {
-    fn from(ReadError { path, source }: ReadError) -> Self {
-        Self::Read { path, source }
-    }
+    #[error(transparent)]
+    Read(#[from] ReadError),
 }
 
 /// What may have been meant by the name of an unknown suite: another suite, or tests with that name.
@@ -285,6 +274,19 @@ fn builds(found: &[String]) -> String {
 }
 
 impl OpenError {
+    /// Returns the error for an invalid value of an option.
+    pub(crate) fn option(
+        option: &'static str,
+        value: impl Into<String>,
+        reason: impl Into<String>,
+    ) -> Self {
+        Self::Option {
+            option,
+            value: value.into(),
+            reason: reason.into(),
+        }
+    }
+
     /// Returns the exit code of a run that ends with this error. It is 2 if the request should be different. It is 5 if
     /// the tree needs to be fixed or lacks what was requested of it (as in V8's runner).
     pub fn exit_code(&self) -> ExitCode {
@@ -327,7 +329,7 @@ impl OpenError {
             | Self::Format(_)
             | Self::Host(HostError::Probe { .. })
             | Self::NoBuildOf { .. }
-            | Self::Read { .. } => ExitCode::Broken,
+            | Self::Read(_) => ExitCode::Broken,
         }
     }
 }

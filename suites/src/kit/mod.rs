@@ -2,6 +2,8 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use flotilla_messages::Arg;
+
 pub mod cause;
 pub mod error;
 #[cfg(test)]
@@ -71,4 +73,28 @@ pub fn on_path(program: &str) -> String {
         .ok()
         .and_then(|path| path.into_os_string().into_string().ok());
     found.unwrap_or_else(|| program.to_owned())
+}
+
+/// Copies a table of pairs, such as environment variables, into any collection.
+pub fn owned_pairs<C: FromIterator<(String, String)>>(pairs: &[(&str, &str)]) -> C {
+    pairs
+        .iter()
+        .map(|&(key, value)| (key.into(), value.into()))
+        .collect()
+}
+
+/// Returns an argument that is passed as it is.
+pub fn text_arg(text: &str) -> Arg {
+    Arg::Text(text.into())
+}
+
+/// Returns the first occurrence of each item, in order. It takes quadratic time, so it is for short lists.
+pub fn unique<T: PartialEq>(items: impl IntoIterator<Item = T>) -> Vec<T> {
+    let mut found = Vec::new();
+    for item in items {
+        if !found.contains(&item) {
+            found.push(item);
+        }
+    }
+    found
 }

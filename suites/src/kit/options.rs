@@ -98,6 +98,20 @@ impl Options {
         )
     }
 
+    /// Whether `--outdir` names another directory than the default one.
+    pub(crate) fn has_named_outdir(&self) -> bool {
+        self.outdir != Self::default().outdir
+    }
+
+    /// Returns the words of all `--extra-flags`.
+    pub(crate) fn split_extra_flags(&self) -> Result<Vec<String>, OpenError> {
+        let mut flags = Vec::new();
+        for value in &self.extra_flags {
+            flags.extend(split_option("--extra-flags", value)?);
+        }
+        Ok(flags)
+    }
+
     /// Whether the tree's own build runs the tests: no option names another engine.
     pub(crate) fn uses_own_engine(&self) -> bool {
         self.shell == Shell::FromTree && self.suites.shell_dir.is_none()
@@ -208,11 +222,8 @@ pub enum Shell {
 /// # Errors
 /// An open quote.
 pub fn split_option(option: &'static str, value: &str) -> Result<Vec<String>, OpenError> {
-    shlex::split_for(System::HOST, value).map_err(|e| OpenError::Option {
-        option,
-        value: value.into(),
-        reason: e.to_string(),
-    })
+    shlex::split_for(System::HOST, value)
+        .map_err(|e| OpenError::option(option, value, e.to_string()))
 }
 
 /// What Node's suites need to know about a run, besides their options.

@@ -31,6 +31,11 @@ impl Place {
         &self.path
     }
 
+    /// Returns the path of a file in this directory.
+    pub fn join(&self, name: impl AsRef<Path>) -> PathBuf {
+        self.path.join(name)
+    }
+
     /// Returns the file `name` in the directory as an argument. The name is used as it is.
     pub fn arg(&self, name: &str) -> Arg {
         match &self.relative {

@@ -26,7 +26,7 @@ use crate::kind::{
     TestError, portable_arg,
 };
 use crate::kit::option_groups::FlakyTests;
-use crate::kit::owned;
+use crate::kit::{owned, owned_pairs};
 
 const ERROR_REPORTER: [&str; 2] = [
     "--test-reporter=./test/common/test-error-reporter.js",
@@ -62,7 +62,7 @@ impl NodePrepared {
     /// The source cannot be read.
     pub fn read(suite: &Arc<NodeSuite>, test: &NodeTest) -> Result<Self, TestError> {
         let NodeCheckout { run, runtime, .. } = &*suite.checkout;
-        let path = suite.dir.path().join(&test.file);
+        let path = suite.dir.join(&test.file);
         let source = read_text(run.root(), &path)?;
         let directives = NodeDirectives::read(&source);
         let by_option = run
@@ -105,12 +105,7 @@ impl NodePrepared {
             serial,
             ..
         } = &*self.suite;
-        let mut env: BTreeMap<String, String> = checkout
-            .own
-            .env
-            .iter()
-            .map(|(name, value)| ((*name).into(), (*value).into()))
-            .collect();
+        let mut env: BTreeMap<String, String> = owned_pairs(&checkout.own.env);
         env.extend(checkout.runtime.env.clone());
         let reads_env = if self.has_expected_output() {
             config.reads_env
@@ -186,7 +181,7 @@ impl NodePrepared {
     /// Returns the path of the file beside the test that has this extension.
     fn beside(&self, extension: &str) -> (PathBuf, Arg) {
         let file = format!("{}.{extension}", self.test.name());
-        (self.suite.dir.path().join(&file), self.suite.dir.arg(&file))
+        (self.suite.dir.join(&file), self.suite.dir.arg(&file))
     }
 
     fn process(&self) -> ProcessSetup {
@@ -257,7 +252,7 @@ fn check_built(suite: &NodeSuite, name: &str) -> Result<(), TestError> {
     let Some((addon, _)) = name.split_once('/') else {
         return Ok(());
     };
-    let dir = suite.dir.path().join(addon);
+    let dir = suite.dir.join(addon);
     if dir.join("binding.gyp").exists() && !dir.join("build").exists() {
         let target = if suite.name == "addons" {
             "addons".into()
@@ -429,7 +424,7 @@ impl PreparedTest for NodePrepared {
     }
 
     fn own_flags(&self) -> OwnFlags {
-        let suite_file = self.suite.dir.path().join(TESTCFG);
+        let suite_file = self.suite.dir.join(TESTCFG);
         OwnFlags {
             build: Vec::new(),
             written: self.directives.flags.clone(),

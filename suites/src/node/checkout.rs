@@ -45,12 +45,8 @@ impl NodeCheckout {
         let root = run.root();
         let program = run.engine();
         let Program::Shell(path) = &program else {
-            let reason = "the built-in shell cannot run Node's tests".into();
-            return Err(OpenError::Option {
-                option: "--shell",
-                value: "builtin".into(),
-                reason,
-            });
+            let reason = "the built-in shell cannot run Node's tests";
+            return Err(OpenError::option("--shell", "builtin", reason));
         };
         let binary = PathBuf::from(path.resolve(root));
         if options.uses_own_engine() && !options.lists && !binary.exists() {
@@ -204,12 +200,8 @@ fn ask(
 /// Splits `PREFIX@SUFFIX` (Node 18 `tools/test.py`: `GetSpecialCommandProcessor`).
 fn special_command(value: &str) -> Result<[Vec<String>; 2], OpenError> {
     let Some(parts) = value.split_once('@') else {
-        let reason = "expected PREFIX@SUFFIX, where @ stands for the test's command".into();
-        return Err(OpenError::Option {
-            option: "--special-command",
-            value: value.into(),
-            reason,
-        });
+        let reason = "expected PREFIX@SUFFIX, where @ stands for the test's command";
+        return Err(OpenError::option("--special-command", value, reason));
     };
     Ok(<[&str; 2]>::from(parts)
         .map(|part| unquote(part).split_whitespace().map(String::from).collect()))

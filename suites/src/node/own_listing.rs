@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::Path;
 
+use clap::ValueEnum;
 use flotilla_messages::Program;
 use flotilla_messages::case::normalize;
 
@@ -12,7 +13,6 @@ use crate::files::python::{PythonScript, option};
 use crate::files::select::{Pattern, Selector};
 use crate::kind::{RunFacts, RunnerQuery};
 use crate::kit::error::ListError;
-use crate::kit::option_groups::FlakyTests;
 
 const SCRIPT: PythonScript = PythonScript {
     purpose: "asks tools/test.py what it would run",
@@ -27,14 +27,13 @@ const MAX_NAMED: usize = 20;
 /// Returns the question of `runner verify`.
 pub fn query(run: &RunFacts) -> RunnerQuery {
     let options = &run.options;
-    let flaky_tests = match options.node.on_flaky() {
-        FlakyTests::Run => "run",
-        FlakyTests::Skip => "skip",
-        FlakyTests::DontCare => "dontcare",
-        FlakyTests::KeepRetrying => "keep_retrying",
-    };
+    let flaky_tests = options
+        .node
+        .on_flaky()
+        .to_possible_value()
+        .unwrap_or_default();
     let mut args = arguments(run);
-    args.push(option("--flaky-tests", flaky_tests));
+    args.push(option("--flaky-tests", flaky_tests.get_name()));
     if let Some(shard) = options.shard {
         let (id, count) = shard.id_and_count();
         args.push(option("--run", format!("{id},{count}")));

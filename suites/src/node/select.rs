@@ -30,11 +30,9 @@ pub fn check(
     let (first, rest) = path.split_once('/').unwrap_or((path, ""));
     if suites.iter().any(|suite| suite == first) {
         return match PathPattern::new(without_extension(rest)) {
-            Err(reason) if !test_root.join(path).exists() => Err(OpenError::Option {
-                option: "TESTS",
-                value: text.into(),
-                reason: reason.to_string(),
-            }),
+            Err(reason) if !test_root.join(path).exists() => {
+                Err(OpenError::option("TESTS", text, reason.to_string()))
+            }
             _ => Ok(
                 (text.starts_with("test/") && is_other_file(path, test_root))
                     .then(|| format!("{text} is ignored: it is not a test")),

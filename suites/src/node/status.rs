@@ -16,7 +16,7 @@ use crate::expectations::{Outcomes, SourceRule, StatusFile};
 use crate::syntax::python::{Diagnostic, Problem};
 
 /// One of Node's status files.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct NodeStatus {
     path: PathBuf,
     text: String,
@@ -62,9 +62,7 @@ impl NodeStatus {
         let mut status = Self {
             path: path.into(),
             text: text.into(),
-            conditions: Vec::new(),
-            rules: Vec::new(),
-            definitions: Vec::new(),
+            ..Self::default()
         };
         let mut start = 0;
         let mut prefix = "";
@@ -229,7 +227,9 @@ impl RuledSuite<'_> {
             let names: Vec<&str> = candidates.filter(matches).map(NodeTest::name).collect();
             if names.is_empty() {
                 if is_about || *file == self.file {
-                    status.warn(matches_nothing(file, rule.line, &rule.text, condition));
+                    status
+                        .warnings
+                        .push(matches_nothing(file, rule.line, &rule.text, condition));
                 }
                 continue;
             }

@@ -11,6 +11,7 @@ use flotilla_os::files::DiskSpace;
 use super::case::{self, NodePrepared};
 use super::checkout::NodeCheckout;
 use super::testcfg::{NodeTest, SuiteClass, Testcfg};
+use crate::files::entries;
 use crate::files::select::NameFilter;
 use crate::kind::{
     Bound, CaseContext, Engine, FileError, Needs, OwnTest, PreparedTest, Scoring, Source,
@@ -54,66 +55,6 @@ impl NodeSuite {
     /// Whether its tests talk to other machines.
     pub fn needs_network(&self) -> bool {
         self.config.section == "internet"
-    }
-
-    /// Returns what another machine needs: tests read files all over the tree, except for the build and most of V8.
-    ///
-    /// # Errors
-    /// The tests can run only on this machine.
-    pub fn inputs(&self) -> Result<Needs, Bound> {
-        let NodeCheckout {
-            run,
-            program,
-            around,
-            ..
-        } = &*self.checkout;
-        let root = run.root();
-        if !around[0].is_empty() {
-            return Err(Bound::SpecialCommand);
-        }
-        if self.needs_network() {
-            return Err(Bound::Network(self.name.clone()));
-        }
-        let own = self
-            .dir
-            .path()
-            .strip_prefix(root)
-            .map_err(|_| Bound::Suite(self.name.clone()))?;
-        let below = |dir: &'static str| {
-            let entries = root.list(dir).into_iter().flatten().flatten();
-            let names = entries
-                .filter(|it| !it.path().is_symlink())
-                .map(|entry| entry.file_name());
-            names
-                .filter(|name| !name.as_encoded_bytes().starts_with(b"."))
-                .map(move |it| Path::new(dir).join(it))
-        };
-        let is_wanted = |path: &PathBuf| {
-            !["deps", "deps/v8", "out"]
-                .iter()
-                .any(|it| path == Path::new(it))
-                && !run.options.outdir.starts_with(path)
-        };
-        let of_v8 = READ_OF_V8
-            .into_iter()
-            .map(PathBuf::from)
-            .filter(|path| root.join(path).is_file());
-        let paths = below("")
-            .chain(below("deps"))
-            .filter(is_wanted)
-            .chain(of_v8)
-            .chain([own.to_owned()])
-            .collect();
-        let engines = vec![Engine {
-            program: program.clone(),
-            probe: Some("--version"),
-        }];
-        Ok(Needs {
-            paths,
-            engines,
-            native: self.config.class == SuiteClass::Addon,
-            rest: false,
-        })
     }
 }
 
@@ -188,7 +129,6 @@ impl SuiteKind for Arc<NodeSuite> {
     fn source(&self, test: TestRef<'_>) -> Source {
         Source::File(
             self.dir
-                .path()
                 .join(self.test(test.key).map_or("", |test| &test.file)),
         )
     }
@@ -208,7 +148,58 @@ impl SuiteKind for Arc<NodeSuite> {
         case::follow(self, own, context)
     }
 
+    /// Returns what another machine needs: tests read files all over the tree, except for the build and most of V8.
+    ///
+    /// # Errors
+    /// The tests can run only on this machine.
     fn needs(&self, _: &str, _: &NameFilter) -> Result<Needs, Bound> {
-        self.inputs()
+        let NodeCheckout {
+            run,
+            program,
+            around,
+            ..
+        } = &*self.checkout;
+        let root = run.root();
+        if !around[0].is_empty() {
+            return Err(Bound::SpecialCommand);
+        }
+        if self.needs_network() {
+            return Err(Bound::Network(self.name.clone()));
+        }
+        let own = run.input_path(self.dir.path(), &self.name)?;
+        let below = |dir: &'static str| {
+            let names = entries(root, dir)
+                .filter(|it| !it.path().is_symlink())
+                .map(|entry| entry.file_name());
+            names
+                .filter(|name| !name.as_encoded_bytes().starts_with(b"."))
+                .map(move |it| Path::new(dir).join(it))
+        };
+        let is_wanted = |path: &PathBuf| {
+            !["deps", "deps/v8", "out"]
+                .iter()
+                .any(|it| path == Path::new(it))
+                && !run.options.outdir.starts_with(path)
+        };
+        let of_v8 = READ_OF_V8
+            .into_iter()
+            .map(PathBuf::from)
+            .filter(|path| root.join(path).is_file());
+        let paths = below("")
+            .chain(below("deps"))
+            .filter(is_wanted)
+            .chain(of_v8)
+            .chain([own])
+            .collect();
+        let engines = vec![Engine {
+            program: program.clone(),
+            probe: Some("--version"),
+        }];
+        Ok(Needs {
+            paths,
+            engines,
+            native: self.config.class == SuiteClass::Addon,
+            rest: false,
+        })
     }
 }

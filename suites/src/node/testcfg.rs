@@ -227,10 +227,7 @@ pub fn find(dir: &ReadRoot, class: SuiteClass) -> Result<Vec<NodeTest>, ReadErro
 }
 
 fn names(dir: &ReadRoot, is_wanted: impl Fn(&str) -> bool) -> Result<Vec<String>, ReadError> {
-    let cannot = |source| ReadError {
-        path: dir.to_path_buf(),
-        source,
-    };
+    let cannot = ReadError::at(dir);
     let mut names = Vec::new();
     for entry in dir.list("").map_err(cannot)? {
         let name = entry.map_err(cannot)?.file_name();

@@ -15,6 +15,7 @@ use super::testcfg::{SuiteClass, Testcfg, find, without_extension};
 use super::{own_listing, select};
 use crate::expectations::Vocabulary;
 use crate::files::known::KnownCode;
+use crate::files::names_in;
 use crate::files::select::{Pattern, Selector};
 use crate::kind::{
     Candidate, Conventions, DEFAULT, Layout, Loader, Opened, Opening, RunFacts, RunnerQuery,
@@ -319,7 +320,7 @@ pub fn build_dirs(options: &Options) -> Vec<(PathBuf, &str)> {
                 .map(|&mode| (options.root.join(name(mode)), mode)),
         );
     }
-    if options.outdir != Options::default().outdir {
+    if options.has_named_outdir() {
         let is_debug = options.mode.is_none() && outdir.ends_with("Debug");
         dirs.extend(
             modes
@@ -382,17 +383,11 @@ pub fn facts(options: Options) -> Result<RunFacts, OpenError> {
 
 /// Returns the names of the suites in a directory, sorted. Those with a `suite.toml` count too.
 pub fn suites(root: &ReadRoot, test_root: &Path) -> Vec<String> {
-    let entries = root.list(test_root).into_iter().flatten().flatten();
-    let is_suite = |dir: PathBuf| {
-        [TESTCFG, crate::custom::FILE]
-            .iter()
-            .any(|file| dir.join(file).exists())
-    };
-    let mut names: Vec<String> = entries
-        .filter(|entry| is_suite(entry.path()))
-        .filter_map(|entry| entry.file_name().into_string().ok())
-        .collect();
-    names.sort_unstable();
+    let mut names = names_in(root, test_root);
+    names.retain(|name| {
+        let dir = root.join(test_root).join(name);
+        dir.join(TESTCFG).exists() || dir.join(crate::custom::FILE).exists()
+    });
     names
 }
 

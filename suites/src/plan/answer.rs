@@ -38,13 +38,11 @@ pub struct Answered {
 }
 
 /// Why a suite has no answer.
-#[derive(Clone, Debug, thiserror::Error)]
+#[derive(Clone, Debug)]
 pub enum AnswerError {
     /// The runner was not started, so nothing speaks against our own reading.
-    #[error("{0}")]
     NotAsked(String),
     /// The runner has failed, or its answer is of no use.
-    #[error("{0}")]
     Unusable(String),
 }
 
@@ -150,8 +148,8 @@ impl Inquiry<'_> {
             return Vec::new();
         }
         let for_all = |error: AnswerError| suites.iter().map(|_| Err(error.clone())).collect();
-        let error = match self.list(suites) {
-            Ok((runner, listed)) => return self.divide(runner, listed, suites),
+        let error = match self.ask_together(suites) {
+            Ok(answers) => return answers,
             Err(error @ AnswerError::NotAsked(_)) => return for_all(error),
             Err(error) => error,
         };
@@ -166,18 +164,18 @@ impl Inquiry<'_> {
         // One process for all is faster, but one broken suite must not take the others with it.
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         let at_once = ASKED_PER_PROCESSOR * processors;
-        let alone = map_in_parallel(suites, at_once, |_, suite| match self.list(&[suite]) {
-            Ok((runner, listed)) => self.divide(runner, listed, &[suite]),
-            Err(error) => vec![Err(error)],
+        let alone = map_in_parallel(suites, at_once, |_, suite| {
+            self.ask_together(&[suite])
+                .unwrap_or_else(|error| vec![Err(error)])
         });
         alone.into_iter().flatten().collect()
     }
 
-    /// Runs the runner. Returns its name, and its tests by their suites.
-    fn list(
+    /// Runs the runner once for all these suites, and returns the answer for each.
+    fn ask_together(
         &self,
         suites: &[&Suite],
-    ) -> Result<(&'static str, BTreeMap<String, Vec<OwnTest>>), AnswerError> {
+    ) -> Result<Vec<Result<Answer, AnswerError>>, AnswerError> {
         let is_asked = |selector: &&Selector| suites.iter().any(|it| it.name == selector.suite);
         let selectors: Vec<_> = self.selectors.iter().filter(is_asked).collect();
         let question = self.checkout.question(&selectors);
@@ -198,7 +196,7 @@ impl Inquiry<'_> {
             let (suite, _) = own.name.split_once('/').unwrap_or_default();
             listed.entry(suite.to_owned()).or_default().push(own);
         }
-        Ok((runner, listed))
+        Ok(self.divide(runner, listed, suites))
     }
 
     fn divide(

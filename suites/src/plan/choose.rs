@@ -14,11 +14,12 @@ use super::layout::SUITE_FILE;
 use super::narrow::Exclusion;
 use super::paths::Places;
 use super::project::Project;
+use crate::files::entries;
 use crate::files::select::{NameFilter, Origin, Pattern, Selector};
 use crate::kind::{Candidate, DEFAULT, RunFacts, any_suite};
-use crate::kit::error::OpenError;
+use crate::kit::error::{OpenError, ReadError};
 use crate::kit::options::Options;
-use crate::kit::owned;
+use crate::kit::{owned, unique};
 use crate::syntax::glob::Glob;
 
 /// The number of files and directories that are looked at in search of suites that are too deep.
@@ -171,10 +172,7 @@ impl<'a> SelectionContext<'a> {
             {
                 let selectors = self.selectors_of_text(written, known).into_iter();
                 exclusions.extend(selectors.map(|selector| Exclusion {
-                    selector: Selector {
-                        text: text.clone(),
-                        ..selector
-                    },
+                    selector: selector.with_text(text),
                     variation: Some((*variation).to_owned()),
                 }));
             }
@@ -196,13 +194,7 @@ impl<'a> SelectionContext<'a> {
                 variation: None,
             }));
             if exclusions.len() == before {
-                let option = "--exclude";
-                let value = text.clone();
-                return Err(OpenError::Option {
-                    option,
-                    value,
-                    reason: "it matches no suite".into(),
-                });
+                return Err(OpenError::option("--exclude", text, "it matches no suite"));
             }
         }
         let is_unknown = |one: &&Exclusion| {
@@ -368,10 +360,7 @@ impl<'a> SelectionContext<'a> {
         }
         let cannot = |source| {
             if test_root.is_dir() {
-                OpenError::Read {
-                    path: test_root.into(),
-                    source,
-                }
+                ReadError::at(test_root)(source).into()
             } else {
                 OpenError::NoTestRoot(test_root.into())
             }
@@ -397,9 +386,7 @@ impl<'a> SelectionContext<'a> {
             if text.starts_with('.') {
                 continue;
             }
-            if let Err(source) = path.metadata() {
-                return Err(OpenError::Read { path, source });
-            }
+            path.metadata().map_err(ReadError::at(&path))?;
 
             if matches!(text, Cow::Owned(_)) && self.project.loader(&path, &text).is_some() {
                 let file = self.test_root.join(&*text);
@@ -419,7 +406,7 @@ impl<'a> SelectionContext<'a> {
         let mut found = Vec::new();
         let mut seen = 0;
         while let Some(dir) = below.pop() {
-            for entry in self.run.root().list(&dir).into_iter().flatten().flatten() {
+            for entry in entries(self.run.root(), &dir) {
                 seen += 1;
                 if seen > MAX_ENTRIES {
                     return found;
@@ -480,11 +467,10 @@ impl<'a> SelectionContext<'a> {
         if let Some(word) = self.name_part(known) {
             let pattern = format!("*{}*", word.replace('[', "[[]").replace('?', "[?]"));
             let selectors = self.selectors_of_pattern(&pattern, &self.default_suites(known));
-            let as_typed = |selector| Selector {
-                text: word.to_owned(),
-                ..selector
-            };
-            return selectors.into_iter().map(as_typed).collect();
+            return selectors
+                .into_iter()
+                .map(|selector| selector.with_text(word))
+                .collect();
         }
         self.run
             .options
@@ -531,10 +517,7 @@ impl<'a> SelectionContext<'a> {
         //
         // What follows a name in quotes is its variant, which the caller heeds.
         if let Some(Ok((name, _))) = unquote(text) {
-            return vec![Selector {
-                text: text.to_owned(),
-                ..Selector::exact(&name, Origin::Named)
-            }];
+            return vec![Selector::exact(&name, Origin::Named).with_text(text)];
         }
         let root = self.run.root();
         let test_root = self.test_root;
@@ -645,10 +628,7 @@ fn missing_file(text: &str, test_root: &Path, root: &Path, known: &[String]) -> 
         .or_else(|| inside.strip_suffix(".mjs"))
         .unwrap_or(inside);
     let found = Selector::new(bare, Origin::Named);
-    known.contains(&found.suite).then(|| Selector {
-        text: text.to_owned(),
-        ..found
-    })
+    known.contains(&found.suite).then(|| found.with_text(text))
 }
 
 /// TESTS of a command line, matched by name alone, so that they can select tests of a history that
@@ -715,12 +695,7 @@ impl Wanted {
 
     /// Returns what was typed, each text once, in order. Names of groups are left out.
     pub fn typed(&self) -> Vec<&str> {
-        let mut texts: Vec<&str> = Vec::new();
-        for selector in self.selectors.iter().filter(|selector| selector.is_typed()) {
-            if !texts.contains(&selector.text.as_str()) {
-                texts.push(&selector.text);
-            }
-        }
-        texts
+        let typed = self.selectors.iter().filter(|selector| selector.is_typed());
+        unique(typed.map(|selector| selector.text.as_str()))
     }
 }

@@ -6,6 +6,7 @@ use flotilla_messages::{Arg, Program};
 use flotilla_os::PathExt;
 
 use super::tree::Tree;
+use crate::files::entries;
 use crate::kind::{Bound, Engine, Needs, RunFacts};
 
 /// Extensions of files beside V8's engine that it loads: snapshots, ICU's data, shared libraries of component builds.
@@ -259,8 +260,7 @@ fn all_but_the_build(run: &RunFacts) -> impl Iterator<Item = PathBuf> {
     let outdirs = [Some(run.options.outdir.as_path()), build];
     let first = |path: &Path| path.iter().next().map(std::ffi::OsStr::to_owned);
     let outdirs = outdirs.map(|dir| dir.and_then(first));
-    let entries = root.list("").into_iter().flatten().flatten();
-    entries.filter_map(move |entry| {
+    entries(root, "").filter_map(move |entry| {
         let name = entry.file_name();
         let kind = entry.file_type().ok()?;
         let hidden = name.as_encoded_bytes().starts_with(b".");

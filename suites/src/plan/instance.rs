@@ -157,7 +157,7 @@ impl<'a> Instance<'a> {
         let mut flags = status.flags(test.subject(), key.variant, key.strict);
         if self.own.is_some() {
             // The runner's command has those of the suite's own status file, which come first.
-            flags.drain(..status.own().flags(test.name, key.variant).len());
+            flags.drain(..status.own.flags(test.name, key.variant).len());
         }
         if status.has_feature_flags() {
             let of_features = test.ask(|source| status.feature_flags(source.features()));
@@ -283,7 +283,7 @@ impl<'a> Instance<'a> {
         }
         // In a tree that is newer than the known versions, some rules have conditions that cannot be evaluated. If such a rule
         // might give the test the outcomes that an option selects, the test runs: too many tests are better than too few.
-        let possible = self.outcomes | suite.status.own().may(name, self.key.variant);
+        let possible = self.outcomes | suite.status.own.may(name, self.key.variant);
         let options = &tree.run.options;
         let may_be_selected = match reason {
             SkipReason::Slow => options.select.slow() == Filter::Run && tree.is_slow(possible),
@@ -509,14 +509,14 @@ impl<'a> Instance<'a> {
                 }
             }
         }
-        let status = suite.status.own();
+        let status = &suite.status.own;
         let doubt = match status.doubt(name, self.key.variant) {
             _ if self.own.is_some() => suite.doubt.clone(),
             Some((rule, unknown)) => Some(format!(
                 "Rule '{}' ({}) in {}:{} may apply: {unknown}.",
                 rule.rule,
                 rule.condition,
-                status.path().display(),
+                status.path.display(),
                 rule.line
             )),
             None => suite.doubt.clone(),

@@ -68,9 +68,7 @@ impl Checkout {
                 Layout::V8 => Self::V8(Arc::new(V8Tree::read(options)?)),
                 Layout::Node => Self::Node(NodeTree::read(options)?),
                 Layout::Plain => {
-                    if options.outdir != Options::default().outdir
-                        && options.suites.shell_dir.is_none()
-                    {
+                    if options.has_named_outdir() && options.suites.shell_dir.is_none() {
                         let dir = options.root.join(&options.outdir);
                         options.root.list(&dir).map_err(ReadError::at(&dir))?;
                     }

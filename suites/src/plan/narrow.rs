@@ -18,6 +18,7 @@ use crate::files::select::{NameFilter, Pattern, Selector, Unmatched, suggestion}
 use crate::kind::{RunFacts, Source, TestRef};
 use crate::kit::error::OpenError;
 use crate::kit::options::{FilterFacts, Options};
+use crate::kit::unique;
 use crate::syntax::filter::{FilterError, NamePattern, TestFilter, TestProperty};
 
 /// One selector of `--exclude`.
@@ -261,11 +262,9 @@ impl Narrowing {
                 }
                 _ => continue,
             };
-            if !hints.contains(&hint) {
-                hints.push(hint);
-            }
+            hints.push(hint);
         }
-        hints
+        unique(hints)
     }
 }
 

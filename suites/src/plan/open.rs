@@ -146,7 +146,7 @@ impl Tree {
                     "the suite {name} runs only in the variant default, which is not selected"
                 ));
             }
-            not_understood.extend_from_slice(suite.status.own().not_understood());
+            not_understood.extend_from_slice(&suite.status.own.not_understood);
         }
         gaps.not_understood = not_understood.len();
         warnings.extend(not_understood);
@@ -252,7 +252,10 @@ impl Opener<'_> {
             .chain(self.given.iter().cloned());
         let layers = files.map(|file| Layer::new(&file, &name)).collect();
         let suite = Suite {
-            status: Expectations::new(opened.status, layers),
+            status: Expectations {
+                own: opened.status,
+                layers,
+            },
             filter: NameFilter::new(own()),
             info: kind.info(),
             kind,
@@ -430,11 +433,11 @@ fn with_those_of_suites(
         }
     }
     if variants.len() > InstanceKey::MAX_VARIANTS {
-        return Err(OpenError::Option {
-            option: "--variants",
-            value: list.into(),
-            reason: format!("more than {} variants", InstanceKey::MAX_VARIANTS),
-        });
+        return Err(OpenError::option(
+            "--variants",
+            list,
+            format!("more than {} variants", InstanceKey::MAX_VARIANTS),
+        ));
     }
     Ok(variants)
 }

@@ -45,10 +45,7 @@ impl Places<'_> {
                 .candidates(text)
                 .find_map(|path| self.selector_for(&path, text))?,
         };
-        Some(Selector {
-            text: text.to_owned(),
-            ..found
-        })
+        Some(found.with_text(text))
     }
 
     /// True if a path is the directory of all suites, or a directory above it in this tree.
@@ -116,10 +113,7 @@ impl Places<'_> {
             _ => return None,
         };
         let found = Selector::new(&format!("{}/{dir}{text}", here.suite), Origin::Named);
-        Some(Selector {
-            text: text.to_owned(),
-            ..found
-        })
+        Some(found.with_text(text))
     }
 }
 

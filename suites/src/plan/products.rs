@@ -25,7 +25,7 @@ use crate::files::select::Unmatched;
 use crate::kind::{Bound, Conventions, Scoring};
 use crate::kit::error::{EngineError, OpenError, ReadError};
 use crate::kit::option_groups::{NodeOptions, Test262Options, V8Options};
-use crate::kit::owned;
+use crate::kit::{owned, unique};
 
 /// How the environment of all tests of a run differs from the caller's.
 #[derive(Clone, Copy, Debug, Default)]
@@ -151,26 +151,17 @@ impl Products {
 
     /// Returns the programs that the selected tests run, each once.
     pub fn programs(&self) -> Vec<&Program> {
-        let mut programs = Vec::new();
-        for (_, program) in self.programs_of_builds() {
-            if !programs.contains(&program) {
-                programs.push(program);
-            }
-        }
-        programs
+        unique(self.suites().flat_map(|suite| &suite.info.programs))
     }
 
     /// Returns the programs that the selected tests run, each with the number of its [build](Entry::build).
     pub fn programs_of_builds(&self) -> Vec<(u32, &Program)> {
         let mut programs = Vec::new();
         for (build, tree) in (0..).zip(self.trees()) {
-            for program in tree.suites.iter().flat_map(|suite| &suite.info.programs) {
-                if !programs.contains(&(build, program)) {
-                    programs.push((build, program));
-                }
-            }
+            let own = tree.suites.iter().flat_map(|suite| &suite.info.programs);
+            programs.extend(own.map(|program| (build, program)));
         }
-        programs
+        unique(programs)
     }
 
     /// Returns the engine that runs scripts in the first build, whether or not the selected tests need it.

@@ -233,7 +233,7 @@ impl Explained<'_> {
         let Test {
             tree, suite, name, ..
         } = self.0;
-        let own = suite.status.own();
+        let own = &suite.status.own;
         let sources = own
             .matching(name, instance.key.variant)
             .flat_map(|rule| &rule.sources);
@@ -254,12 +254,12 @@ impl Explained<'_> {
             }
         };
         let mut rules: Vec<_> = sources
-            .filter_map(|at| own.sources().get(*at))
+            .filter_map(|at| own.sources.get(*at))
             .map(of_source)
             .collect();
         rules.sort_by_key(|matched| matched.rule.line);
         let test = self.0.subject();
-        for layer in suite.status.layers() {
+        for layer in &suite.status.layers {
             let part = instance
                 .key
                 .variant
@@ -275,7 +275,7 @@ impl Explained<'_> {
                 .extract_if(.., |entry| entry.subtests.is_some())
                 .collect();
             rules.extend(of_subtests.first().map(|first| MatchedRule {
-                rule: rule(&first.text, &[]).at(&layer.file().path, first.line),
+                rule: rule(&first.text, &[]).at(&layer.file.path, first.line),
                 says: vec![format!(
                     "lines about subtests: {}, the first",
                     of_subtests.len()
@@ -284,7 +284,7 @@ impl Explained<'_> {
             }));
             rules.extend(entries.into_iter().map(|entry| {
                 MatchedRule {
-                    rule: rule(&entry.text, &[&entry.condition]).at(&layer.file().path, entry.line),
+                    rule: rule(&entry.text, &[&entry.condition]).at(&layer.file.path, entry.line),
                     says: [
                         says(entry.outcomes, &entry.flags),
                         entry.settings.described(),

@@ -204,7 +204,7 @@ impl<'a> Test<'a> {
         let mut instances = self.read_instances();
         if let Some(answered) = self.suite.answered(self.name, self.key) {
             // The runner does not name what its status file skips. These stay, to be counted or to be run after all.
-            let status = self.suite.status.own();
+            let status = &self.suite.status.own;
             let is_all_skipped =
                 answered.is_empty() && status.outcomes(self.name).has(Outcomes::SKIP);
             let is_skipped = |variant| {

@@ -359,7 +359,7 @@ impl Suite {
 
     /// Returns the outcomes that hold for a test in every variant and mode.
     pub fn outcomes(&self, name: &str, key: TestKey) -> Outcomes {
-        let mut own = self.status.own().outcomes(name);
+        let mut own = self.status.own.outcomes(name);
         if self.answered(name, key).is_some_and(|it| !it.is_empty()) {
             own.remove(Outcomes::SKIP);
         }

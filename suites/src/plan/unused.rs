@@ -6,7 +6,7 @@ use std::sync::Arc;
 use flotilla_messages::nearest::{hint, nearest};
 
 use super::tree::{Suite, Tree};
-use crate::expectations::entries::{Layer, matches_nothing};
+use crate::expectations::entries::matches_nothing;
 use crate::expectations::{Entry, EntryFile, Outcomes, StatusFile};
 
 /// A file with fewer entries than this for the selected suites is never taken for one of another format or tree.
@@ -22,8 +22,8 @@ impl Tree {
         for suite in &self.suites {
             let mut names = suite.all_names();
             names.sort_unstable();
-            add_unused_rules(suite.status.own(), &names, &mut unused);
-            let of_layers = suite.status.layers().iter().map(Layer::file);
+            add_unused_rules(&suite.status.own, &names, &mut unused);
+            let of_layers = suite.status.layers.iter().map(|layer| &layer.file);
             files.extend(
                 of_layers.filter(|file| !self.given.iter().any(|other| Arc::ptr_eq(other, file))),
             );
@@ -115,9 +115,9 @@ fn unmatched(file: &Arc<EntryFile>, suites: &[Suite], mut used: Vec<bool>) -> Ve
     for suite in suites {
         let Some(layer) = suite
             .status
-            .layers()
+            .layers
             .iter()
-            .find(|layer| Arc::ptr_eq(layer.file(), file))
+            .find(|layer| Arc::ptr_eq(&layer.file, file))
         else {
             continue;
         };
@@ -132,12 +132,12 @@ fn unmatched(file: &Arc<EntryFile>, suites: &[Suite], mut used: Vec<bool>) -> Ve
 
 /// Adds what has no effect in a status file. `names` are those of all tests of its suite, sorted.
 fn add_unused_rules(status: &StatusFile, names: &[String], unused: &mut Vec<String>) {
-    unused.extend_from_slice(status.warnings());
-    if status.is_resolved() {
+    unused.extend_from_slice(&status.warnings);
+    if status.is_resolved {
         return;
     }
     let mut seen = BTreeSet::new();
-    for rule in status.sources() {
+    for rule in &status.sources {
         let (text, whole) = match rule.rule.strip_suffix('*') {
             Some(prefix) => (prefix, false),
             None => (rule.rule.as_str(), true),
@@ -153,7 +153,7 @@ fn add_unused_rules(status: &StatusFile, names: &[String], unused: &mut Vec<Stri
         // A rule that holds for several variants is reported once.
         if !used && seen.insert((rule.line, &rule.rule)) {
             unused.push(matches_nothing(
-                status.path(),
+                &status.path,
                 rule.line,
                 &rule.rule,
                 &rule.condition,

@@ -226,7 +226,7 @@ impl TestSource {
                 asynchronous: self.matter.has_flag("async"),
                 uncaught: Uncaught {
                     sealed: matches!(marks, Marks::Sealed(_)),
-                    ..host.uncaught().clone()
+                    ..host.uncaught.clone()
                 },
                 harness: report,
                 marks_end: matches!(marks, Marks::End | Marks::BareEnd),
@@ -266,21 +266,6 @@ pub struct Test262Prepared {
 }
 
 impl Test262Prepared {
-    /// Reads a test's source.
-    ///
-    /// # Errors
-    /// An invalid frontmatter, with its file and line.
-    pub fn read(
-        suite: &Arc<Test262Suite>,
-        name: &str,
-        file: String,
-        source: &[u8],
-    ) -> Result<Self, Test262Error> {
-        let matter = Frontmatter::read(source)
-            .map_err(|error| Test262Error::Frontmatter(file.clone(), error))?;
-        Ok(Self::new(suite, name, file, matter, source))
-    }
-
     /// Returns the texts that [`Self::new`] looks for in a source.
     pub fn texts(host: &Host) -> Vec<&str> {
         host.mentions()
@@ -380,11 +365,7 @@ impl PreparedTest for Test262Prepared {
             .half(&self.suite.host, context.strict, run.root())
             .map_err(|error| Test262Error::Include(self.source.file.clone(), error))?;
         let (half_args, recipe, judge) = match half {
-            Some(StrictHalf {
-                args,
-                recipe,
-                judge,
-            }) => (args, Some(Box::new(recipe)), judge),
+            Some(half) => (half.args, Some(Box::new(half.recipe)), half.judge),
             // The test is listed, but does not run.
             None => (Vec::new(), None, Judge::ExitCode),
         };

@@ -8,8 +8,8 @@ use flotilla_os::{PathExt, ReadRoot};
 
 use super::SUITE;
 use super::frontmatter::Frontmatter;
-use crate::files::read_text;
 use crate::files::select::{Origin, Pattern, Selector};
+use crate::files::{names_in, read_text};
 use crate::kit::error::OpenError;
 use crate::syntax::glob::Glob;
 
@@ -126,7 +126,7 @@ impl FeatureFilter {
             return Ok(filter);
         }
         let text = read_text(root, &root.join(FEATURES))?;
-        let known: Vec<&str> = known_features(&text).collect();
+        let known: Vec<&str> = known_features(text.lines()).collect();
         for word in words() {
             let (list, feature) = match word.strip_prefix('-') {
                 Some(feature) => (&mut filter.without, feature),
@@ -134,11 +134,11 @@ impl FeatureFilter {
             };
             if !known.contains(&feature) {
                 let hint = hint(nearest(feature, known.iter().copied()));
-                return Err(OpenError::Option {
-                    option: "--features",
-                    value: feature.to_owned(),
-                    reason: format!("{FEATURES} lists no such feature{hint}"),
-                });
+                return Err(OpenError::option(
+                    "--features",
+                    feature,
+                    format!("{FEATURES} lists no such feature{hint}"),
+                ));
             }
             list.push(feature.to_owned());
         }
@@ -161,8 +161,8 @@ impl FeatureFilter {
 }
 
 /// Returns the features of a `features.txt`: one per line, with comments.
-fn known_features(text: &str) -> impl Iterator<Item = &str> {
-    text.lines()
+pub fn known_features<'a>(lines: impl Iterator<Item = &'a str>) -> impl Iterator<Item = &'a str> {
+    lines
         .map(|line| line.split('#').next().unwrap_or_default().trim())
         .filter(|line| !line.is_empty())
 }
@@ -175,9 +175,8 @@ pub(crate) fn imports(root: &ReadRoot, test: &str) -> Vec<String> {
     let Some((dir, _)) = test.rsplit_once('/') else {
         return Vec::new();
     };
-    let entries = root.list(dir).into_iter().flatten().flatten();
-    let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
-    let mut found: Vec<String> = names
+    let mut found: Vec<String> = names_in(root, dir)
+        .iter()
         .filter(|name| name.contains(FIXTURE))
         .map(|name| format!("{dir}/{name}"))
         .collect();

@@ -11,6 +11,8 @@
 
 use std::fmt;
 
+use super::choice::known_features;
+
 /// An edition, or a group of tests that belong to no edition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Edition {
@@ -90,11 +92,7 @@ pub fn proposed(features: &str) -> Vec<String> {
     let before = features
         .lines()
         .take_while(|line| !line.starts_with("## Standard"));
-    let names = before.filter_map(|line| line.split('#').next().map(str::trim));
-    names
-        .filter(|name| !name.is_empty())
-        .map(String::from)
-        .collect()
+    known_features(before).map(String::from).collect()
 }
 
 /// Features that imply no edition: features of the host or of ECMA-402, or ones as old as ES5.

@@ -90,6 +90,7 @@ pub struct Host {
     pub wpt: WptHost,
     /// Patterns that find the reason of a failure.
     pub reasons: Vec<String>,
+    /// The pattern that finds an uncaught error in the shell's output.
     pub(super) uncaught: Uncaught,
     /// Where the type in the shell's report of an error comes from, if that is known.
     pub(super) error_type: Option<ErrorType>,
@@ -283,10 +284,7 @@ impl Host {
     ) -> Result<Self, HostError> {
         let file = HostFile::parse(name, text)?;
         let mut host = match &file.extends {
-            Some(kind) => {
-                shipped(kind)?;
-                Self::named(kind)?
-            }
+            Some(kind) => Self::named(kind)?,
             None => Self::from_essentials(name, &file)?,
         };
         host.kind = name.to_owned();
@@ -294,7 +292,7 @@ impl Host {
             host.prelude = prelude(path)?;
         }
         host.take_goals(&file)
-            .map_err(|error| content(name, &error.to_string()))?;
+            .map_err(|error| content(name, error))?;
         host.prelude = file.prelude_text.unwrap_or(host.prelude);
         // What holds for the inherited pattern need not hold for a new one.
         if file.error.is_some() || file.error_type.is_some() {
@@ -315,8 +313,7 @@ impl Host {
             host.left_out.push((line, rule.into_inner()));
         }
 
-        flotilla_judge::check_uncaught(&host.uncaught)
-            .map_err(|error| content(name, &error.to_string()))?;
+        flotilla_judge::check_uncaught(&host.uncaught).map_err(|error| content(name, error))?;
         let mut problems = host
             .reasons
             .iter()
@@ -324,7 +321,7 @@ impl Host {
         if let Some(why) = problems.next() {
             return Err(content(
                 name,
-                &format!("invalid regular expression in reasons: {why}"),
+                format!("invalid regular expression in reasons: {why}"),
             ));
         }
         Ok(host)
@@ -332,12 +329,12 @@ impl Host {
 
     /// Returns a host with only those keys of a file that it must have if it extends no other.
     fn from_essentials(name: &str, file: &HostFile) -> Result<Self, HostError> {
-        let missing = |key: &str| content(name, &format!("missing field `{key}`, or `extends`"));
+        let missing = |key: &str| content(name, format!("missing field `{key}`, or `extends`"));
         let script = file.script.as_ref().ok_or_else(|| missing("script"))?;
         Ok(Self {
             kind: String::new(),
             prelude: String::new(),
-            script: Goal::read_script(script).map_err(|error| content(name, &error.to_string()))?,
+            script: Goal::read_script(script).map_err(|error| content(name, error))?,
             raw: None,
             module: None,
             imported_module: None,
@@ -476,11 +473,6 @@ impl Host {
             .map(String::as_str)
     }
 
-    /// Returns the pattern that finds an uncaught error in the shell's output.
-    pub fn uncaught(&self) -> &Uncaught {
-        &self.uncaught
-    }
-
     /// Returns the values for the placeholders of its files.
     pub fn filling<'a>(
         &'a self,
@@ -525,10 +517,10 @@ impl Host {
     }
 }
 
-fn content(file: &str, detail: &str) -> HostError {
+fn content(file: &str, detail: impl ToString) -> HostError {
     HostError::Content {
         file: file.to_owned(),
-        detail: detail.to_owned(),
+        detail: detail.to_string(),
     }
 }
 

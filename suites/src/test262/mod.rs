@@ -19,8 +19,8 @@ use flotilla_os::ReadRoot;
 use suite::{TESTS, Test262Suite};
 
 use crate::expectations::StatusFile;
-use crate::files::read_text_if_there;
 use crate::files::select::{Pattern, Selector};
+use crate::files::{entries, read_text_if_there};
 use crate::kind::{Candidate, Loader, Opened, Opening, RunFacts, Typed};
 use crate::kit::error::{HostError, OpenError};
 use crate::kit::options::Warming;
@@ -77,9 +77,10 @@ impl Test262Loader {
 
     /// Returns the first parts of the names of tests.
     pub fn dirs(&self) -> Vec<String> {
-        let entries = self.checkout.list(TESTS).into_iter().flatten().flatten();
         let stem = |path: PathBuf| Some(path.file_stem()?.to_str()?.to_owned());
-        entries.filter_map(|entry| stem(entry.path())).collect()
+        entries(&self.checkout, TESTS)
+            .filter_map(|entry| stem(entry.path()))
+            .collect()
     }
 
     /// Checks that the checkout is there, and says how to fetch it if not.
@@ -101,7 +102,7 @@ impl Test262Loader {
 
     fn open(&self, opening: &Opening<'_>) -> Result<Opened, OpenError> {
         let run = &self.run;
-        let path = opening.dir.path().join(format!("{SUITE}.status"));
+        let path = opening.dir.join(format!("{SUITE}.status"));
         // A checkout has no status file, unless a user wrote down what their engine does.
         let text = read_text_if_there(run.root(), &path)?;
         let status = StatusFile::read(

@@ -26,6 +26,7 @@ use super::seal::UnprovableError;
 use crate::kind::RunFacts;
 use crate::kit::error::{HostError, OpenError, ProbeError};
 use crate::kit::options::{Listings, Options};
+use crate::kit::text_arg;
 use crate::plain;
 
 /// The time limit of each script. A shell in Java takes seconds to start on a busy machine.
@@ -445,7 +446,7 @@ impl ShellProbe {
             ));
         }
 
-        let mut args = Vec::from_iter(draft.subcommand.map(|word| Arg::Text(word.into())));
+        let mut args = Vec::from_iter(draft.subcommand.map(text_arg));
         args.push(Arg::Compiled);
         let output = self.run(
             &args,

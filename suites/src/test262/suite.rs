@@ -6,8 +6,9 @@ use std::sync::{Arc, OnceLock};
 use flotilla_messages::{Program, Trial};
 use flotilla_options::keys;
 
-use super::case::Test262Prepared;
+use super::case::{Test262Error, Test262Prepared};
 use super::choice::FeatureFilter;
+use super::frontmatter::Frontmatter;
 use super::host::Host;
 use super::read_ahead::ReadAhead;
 use crate::files::read;
@@ -143,22 +144,19 @@ impl SuiteKind for Arc<Test262Suite> {
             test.name
         );
         // The few tests that expect an error at run time are read whole, to see whether a seal holds for them.
-        if let Some((matter, texts)) = self.ahead.get().and_then(|ahead| ahead.get(test.name))
-            && matter.runtime_error().is_none()
-        {
-            return Ok(Box::new(Test262Prepared::new(
-                self,
-                test.name,
-                file,
-                matter,
-                texts.as_bytes(),
-            )));
-        }
-        let path = self.run.root().join(&file);
-        let source = read(self.run.root(), &path)?;
-        Ok(Box::new(Test262Prepared::read(
-            self, test.name, file, &source,
-        )?))
+        let source;
+        let (matter, text) = match self.ahead.get().and_then(|ahead| ahead.get(test.name)) {
+            Some((matter, texts)) if matter.runtime_error().is_none() => (matter, texts.as_bytes()),
+            _ => {
+                source = read(self.run.root(), &self.run.root().join(&file))?;
+                let matter = Frontmatter::read(&source)
+                    .map_err(|error| Test262Error::Frontmatter(file.clone(), error))?;
+                (matter, source.as_slice())
+            }
+        };
+        Ok(Box::new(Test262Prepared::new(
+            self, test.name, file, matter, text,
+        )))
     }
 
     /// Returns the harness and the directories of the selected tests, which also contain their fixtures.

@@ -7,6 +7,7 @@ use flotilla_messages::recipe::quoted;
 use flotilla_messages::{Arg, Part, Recipe};
 
 use super::marks::Marks;
+use crate::kit::text_arg;
 
 /// A piece of a compiled file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -139,7 +140,7 @@ pub fn argument(word: &str) -> Result<Arg, GoalError> {
             path: String::new(),
             after: after.to_owned(),
         },
-        None => Arg::Text(word.to_owned()),
+        None => text_arg(word),
     };
     let texts: [&str; 2] = match &arg {
         Arg::Text(text) => [text, ""],

@@ -54,17 +54,11 @@ fn are_opposite(one: &str, other: &str) -> bool {
 impl Flag {
     fn new(text: &str) -> Self {
         let normal = normalize(text);
-        match normal.strip_suffix('*') {
-            Some(start) => Self {
-                text: text.into(),
-                normal: start.into(),
-                prefix: true,
-            },
-            None => Self {
-                text: text.into(),
-                normal: normal.into_owned(),
-                prefix: false,
-            },
+        let start = normal.strip_suffix('*');
+        Self {
+            text: text.into(),
+            normal: start.unwrap_or(&normal).into(),
+            prefix: start.is_some(),
         }
     }
 

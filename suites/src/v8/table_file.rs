@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use flotilla_os::ReadRoot;
 
 use crate::kind::{Lists, Variant};
-use crate::kit::error::OpenError;
-use crate::syntax::python::{Module, ModuleValue};
+use crate::kit::error::{OpenError, ReadError};
+use crate::syntax::python::{Diagnostic, Module, ModuleValue};
 
 /// A shape that tables have, and how such a table is read.
 pub(super) struct Shape<T> {
@@ -22,15 +22,21 @@ pub(super) const STRINGS: Shape<Vec<String>> = Shape {
     words: "a list of strings",
     convert: ModuleValue::strings,
 };
-/// Lists of strings by name.
+/// Lists of strings by name. V8 9.3 has a list within a list of flags; its elements are inserted in its place.
 pub(super) const LISTS: Shape<Lists> = Shape {
     words: "a dictionary from names to lists of strings",
-    convert: lists,
+    convert: |value| value.entries(flat),
 };
 /// The flags of variants.
 pub(super) const VARIANTS: Shape<Vec<Variant>> = Shape {
     words: "a dictionary from variants to lists of flags",
     convert: variants,
+};
+
+/// `VARIANT_FLAGS` of trees before 2015: flags by name; in 2012, lists of flags without names.
+pub(super) const CLASSIC_VARIANTS: Shape<Vec<Variant>> = Shape {
+    words: "a dictionary from variants to lists of flags, or a list of lists of flags",
+    convert: classic_variants,
 };
 
 /// A Python file of the tree; empty if the file does not exist.
@@ -49,13 +55,12 @@ impl TableFile {
         let path = root.join(name);
         let (module, exists) = match root.read(&path) {
             // Messages name the file relative to the root, as people in the tree do.
-            Ok(bytes) => {
-                let text = String::from_utf8(bytes)
-                    .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into());
-                (Module::read(Path::new(name), &text)?, true)
-            }
+            Ok(bytes) => (
+                Module::read(Path::new(name), &String::from_utf8_lossy(&bytes))?,
+                true,
+            ),
             Err(e) if e.kind() == io::ErrorKind::NotFound => (Module::default(), false),
-            Err(source) => return Err(OpenError::Read { path, source }),
+            Err(source) => return Err(ReadError { path, source }.into()),
         };
         Ok(Self {
             path,
@@ -64,36 +69,24 @@ impl TableFile {
         })
     }
 
-    /// Returns the value that the file assigns to a name, if it does.
-    ///
-    /// # Errors
-    /// A value that is not a literal.
-    pub(super) fn get(&self, name: &str) -> Result<Option<&ModuleValue>, OpenError> {
-        self.module
-            .get(name)
-            .map_err(|problem| OpenError::Syntax(problem.clone()))
-    }
-
-    /// Returns the error for a value of `name` with an unexpected shape.
-    pub(super) fn shape(&self, name: &'static str, expected: &'static str) -> OpenError {
-        OpenError::Table {
-            file: self.path.clone(),
-            name,
-            expected,
-        }
-    }
-
     /// Returns the table of this name, if the file has one.
     ///
     /// # Errors
     /// A value that is not a literal, or has another shape.
-    fn table<T>(&self, name: &'static str, shape: &Shape<T>) -> Result<Option<T>, OpenError> {
-        let Some(value) = self.get(name)? else {
+    pub(super) fn table<T>(
+        &self,
+        name: &'static str,
+        shape: &Shape<T>,
+    ) -> Result<Option<T>, OpenError> {
+        let Some(value) = self.module.get(name).map_err(Diagnostic::clone)? else {
             return Ok(None);
         };
-        (shape.convert)(value)
-            .map(Some)
-            .ok_or_else(|| self.shape(name, shape.words))
+        let table = (shape.convert)(value).ok_or_else(|| OpenError::Table {
+            file: self.path.clone(),
+            name,
+            expected: shape.words,
+        })?;
+        Ok(Some(table))
     }
 
     pub(super) fn strings(&self, name: &'static str) -> Result<Option<Vec<String>>, OpenError> {
@@ -103,94 +96,55 @@ impl TableFile {
     pub(super) fn lists(&self, name: &'static str) -> Result<Option<Lists>, OpenError> {
         self.table(name, &LISTS)
     }
-
-    pub(super) fn variants(&self, name: &'static str) -> Result<Option<Vec<Variant>>, OpenError> {
-        self.table(name, &VARIANTS)
-    }
-
-    /// Reads VARIANT_FLAGS of trees before 2015: flags by name; in 2012, lists of flags without names.
-    pub(super) fn classic_variants(&self) -> Result<Option<Vec<Variant>>, OpenError> {
-        const NAME: &str = "VARIANT_FLAGS";
-        const SHAPE: &str =
-            "a dictionary from variants to lists of flags, or a list of lists of flags";
-        let Some(value) = self.get(NAME)? else {
-            return Ok(None);
-        };
-        let shape = || self.shape(NAME, SHAPE);
-        let variants = match value {
-            ModuleValue::Dict(pairs) => pairs
-                .iter()
-                .map(|(key, flags)| match (key, flags.strings()) {
-                    (ModuleValue::Str(name), Some(flags)) => Ok(Variant {
-                        name: name.clone(),
-                        flags,
-                    }),
-                    _ => Err(shape()),
-                })
-                .collect::<Result<_, _>>()?,
-            ModuleValue::List(lists) => lists
-                .iter()
-                .map(|flags| {
-                    let flags = flags.strings().ok_or_else(shape)?;
-                    let name = match flags.first().map(|flag| flag.trim_start_matches('-')) {
-                        None => "default",
-                        Some("stress-opt") => "stress",
-                        Some(first) => first,
-                    };
-                    Ok(Variant {
-                        name: name.into(),
-                        flags,
-                    })
-                })
-                .collect::<Result<_, OpenError>>()?,
-            _ => return Err(shape()),
-        };
-        Ok(Some(variants))
-    }
-}
-
-/// Converts a dictionary of lists. V8 9.3 has a list within a list of flags; its elements are inserted in its place.
-fn lists(value: &ModuleValue) -> Option<Lists> {
-    let ModuleValue::Dict(pairs) = value else {
-        return None;
-    };
-    let entry = |(key, value): &(ModuleValue, ModuleValue)| match key {
-        ModuleValue::Str(key) => Some((key.clone(), flat(value)?)),
-        _ => None,
-    };
-    pairs.iter().map(entry).collect()
 }
 
 /// Converts ALL_VARIANT_FLAGS and similar tables. Until V8 14, each variant has a list of lists of flags, of which the
 /// first counts.
 fn variants(value: &ModuleValue) -> Option<Vec<Variant>> {
-    let ModuleValue::Dict(pairs) = value else {
-        return None;
+    let first_flags = |flags: &ModuleValue| {
+        flags
+            .strings()
+            .or_else(|| flags.items()?.first()?.strings())
     };
-    let variant = |(key, value): &(ModuleValue, ModuleValue)| {
-        let (ModuleValue::Str(name), ModuleValue::List(items)) = (key, value) else {
-            return None;
+    value.entries(first_flags).map(into_variants)
+}
+
+/// Reads [`CLASSIC_VARIANTS`]. The variants in a list have no names, so each is named after its first flag.
+fn classic_variants(value: &ModuleValue) -> Option<Vec<Variant>> {
+    let Some(lists) = value.items() else {
+        return value.entries(ModuleValue::strings).map(into_variants);
+    };
+    let mut variants = Vec::new();
+    for flags in lists {
+        let flags = flags.strings()?;
+        let name = match flags.first().map(|flag| flag.trim_start_matches('-')) {
+            None => "default",
+            Some("stress-opt") => "stress",
+            Some(first) => first,
         };
-        let flags = value.strings().or_else(|| items.first()?.strings())?;
-        Some(Variant {
-            name: name.clone(),
+        variants.push(Variant {
+            name: name.into(),
             flags,
-        })
-    };
-    pairs.iter().map(variant).collect()
+        });
+    }
+    Some(variants)
 }
 
 /// Returns the strings of a list whose elements are strings and lists of strings.
 fn flat(value: &ModuleValue) -> Option<Vec<String>> {
-    let ModuleValue::List(items) = value else {
-        return None;
-    };
-    let mut strings = Vec::with_capacity(items.len());
-    for item in items {
+    let mut strings = Vec::new();
+    for item in value.items()? {
         match item {
             ModuleValue::Str(text) => strings.push(text.clone()),
             list => strings.extend(list.strings()?),
         }
     }
     Some(strings)
+}
+
+fn into_variants(lists: Lists) -> Vec<Variant> {
+    lists
+        .into_iter()
+        .map(|(name, flags)| Variant { name, flags })
+        .collect()
 }

@@ -8,11 +8,11 @@ use flotilla_os::ReadRoot;
 use super::dialect::{Dialect, Layout, Part};
 use super::runner_source;
 use super::runner_source::StatusWords;
-use super::table_file::TableFile;
+use super::table_file::{CLASSIC_VARIANTS, Shape, TableFile, VARIANTS};
 use crate::kind::{Lists, Variant, Variants};
 use crate::kit::error::OpenError;
 use crate::kit::option_groups::Framework;
-use crate::kit::owned;
+use crate::kit::{owned, owned_pairs};
 use crate::syntax::python::ModuleValue;
 
 /// The tables of variants, groups and flags of a tree.
@@ -118,10 +118,9 @@ impl Tables {
         let standard = open(STANDARD_RUNNER)?;
         let base = open(BASE_RUNNER)?;
         let build = open(BUILD_CONFIG)?;
-        let all = match variants.variants("ALL_VARIANT_FLAGS")? {
-            Some(all) => all,
-            None => dialect_variants(dialect),
-        };
+        let all = variants
+            .table("ALL_VARIANT_FLAGS", &VARIANTS)?
+            .unwrap_or_else(|| dialect_variants(dialect));
         let slow = or(variants.strings("SLOW_VARIANTS")?, dialect.slow_variants);
         let fast = or(variants.strings("FAST_VARIANTS")?, &["default"]);
 
@@ -183,12 +182,12 @@ impl Tables {
 
         // Each table has moved or changed its form several times in these years. The newest place
         // is tried first, then the older ones, and last the dialect.
-        let all = match variants.variants("ALL_VARIANT_FLAGS")? {
+        let all = match variants.table("ALL_VARIANT_FLAGS", &VARIANTS)? {
             Some(all) => all,
-            None => match variants.classic_variants()? {
+            None => match variants.table("VARIANT_FLAGS", &CLASSIC_VARIANTS)? {
                 Some(own) => own,
                 None => runner
-                    .classic_variants()?
+                    .table("VARIANT_FLAGS", &CLASSIC_VARIANTS)?
                     .unwrap_or_else(|| dialect_variants(dialect)),
             },
         };
@@ -230,7 +229,7 @@ impl Tables {
         Ok(Self {
             // In 2015 this table was computed by code, and its flags were the same as those of the variants.
             fast: variants
-                .variants("FAST_VARIANT_FLAGS")
+                .table("FAST_VARIANT_FLAGS", &VARIANTS)
                 .ok()
                 .flatten()
                 .unwrap_or_default(),
@@ -263,27 +262,12 @@ pub fn feature_flags(
     suite_root: &ReadRoot,
     dialect: &Dialect,
 ) -> Result<Vec<(String, String)>, OpenError> {
-    const SHAPE: &str = "a dictionary from features to flags";
-    let source = TableFile::open(suite_root, "testcfg.py")?;
-    let Some(found) = source.get("FEATURE_FLAGS")? else {
-        return Ok(dialect
-            .feature_flags
-            .iter()
-            .map(|(a, b)| ((*a).into(), (*b).into()))
-            .collect());
+    const SHAPE: Shape<Vec<(String, String)>> = Shape {
+        words: "a dictionary from features to flags",
+        convert: |value| value.entries(ModuleValue::string),
     };
-    let ModuleValue::Dict(pairs) = found else {
-        return Err(source.shape("FEATURE_FLAGS", SHAPE));
-    };
-    pairs
-        .iter()
-        .map(|pair| match pair {
-            (ModuleValue::Str(feature), ModuleValue::Str(flag)) => {
-                Ok((feature.clone(), flag.clone()))
-            }
-            _ => Err(source.shape("FEATURE_FLAGS", SHAPE)),
-        })
-        .collect()
+    let own = TableFile::open(suite_root, "testcfg.py")?.table("FEATURE_FLAGS", &SHAPE)?;
+    Ok(own.unwrap_or_else(|| owned_pairs(dialect.feature_flags)))
 }
 
 /// Returns the features whose tests test262's `testcfg.py` skips.

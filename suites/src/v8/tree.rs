@@ -14,7 +14,7 @@ use super::{newer_tables, own_listing, sanitizers};
 use crate::files::select::Selector;
 use crate::kind::{Build, Conventions, DEFAULT, Missing, Mode, RunFacts, RunnerQuery, TreeRules};
 use crate::kit::error::{OpenError, OwnRunnerError};
-use crate::kit::options::{Options, split_option};
+use crate::kit::options::Options;
 use crate::kit::{on_path, owned};
 
 /// The shell that the built-in shell stands in for.
@@ -312,10 +312,7 @@ fn extra_flags(
     tables: &Tables,
     dialect: &Dialect,
 ) -> Result<Vec<String>, OpenError> {
-    let mut flags = Vec::new();
-    for value in &options.extra_flags {
-        flags.extend(split_option("--extra-flags", value)?);
-    }
+    let mut flags = options.split_extra_flags()?;
     if options.v8.gc_stress {
         flags.extend_from_slice(&tables.gc_stress_flags);
     }

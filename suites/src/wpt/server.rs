@@ -8,6 +8,8 @@ use flotilla_messages::service::port_placeholder;
 use flotilla_messages::{Arg, Program, Service, SetupCommand};
 use regex::bytes::Regex;
 
+use crate::kit::text_arg;
+
 /// The server's own code, in a checkout that has it.
 pub const SERVER: &str = "tools/serve/serve.py";
 /// What `wpt serve` runs. The script `wpt` itself may install packages into the checkout.
@@ -95,19 +97,18 @@ pub fn service(root: &Path, place: &Path) -> Service {
         r#"{{"browser_host": "localhost", "server_host": "127.0.0.1", "alternate_hosts": {{"alt": "127.0.0.1"}},
 "check_subdomains": false, "ports": {{"http": [{http}, {other_http}], "https": [{https}, {other_https}]}}}}"#
     );
-    let text = |word: &str| Arg::Text(word.into());
     let checkout = Arg::below(root, &root.join(place));
     let args = [
-        text("-c"),
-        text(MAIN),
+        text_arg("-c"),
+        text_arg(MAIN),
         checkout,
-        text("--no-h2"),
-        text("--config"),
+        text_arg("--no-h2"),
+        text_arg("--config"),
         Arg::Compiled,
     ];
     Service {
         command: SetupCommand {
-            program: Program::Shell(text("python3")),
+            program: Program::Shell(text_arg("python3")),
             args: args.into(),
             env: [("PYTHONDONTWRITEBYTECODE".into(), "1".into())].into(),
             unset_env: Vec::new(),

@@ -16,7 +16,7 @@ use flotilla_messages::Outcome;
 use names::argument;
 use parse::parse;
 
-use super::python::{Diagnostic, Problem};
+use super::python::Problem;
 
 mod names;
 mod parse;
@@ -33,11 +33,8 @@ pub struct TestFilter {
 
 /// Why the value of a `--filter` cannot be used: the message, and the expression with a caret below the place.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub struct FilterError {
-    diagnostic: Box<Diagnostic>,
-    /// Further lines, such as the names that there are.
-    more: Vec<String>,
-}
+#[error("{0}")]
+pub struct FilterError(String);
 
 impl TestFilter {
     /// Returns the text as typed.
@@ -47,10 +44,11 @@ impl TestFilter {
 
     /// Returns the error for something at a byte offset of the text. `more`: further lines for the user.
     pub fn error(&self, at: usize, message: impl Into<String>, more: Vec<String>) -> FilterError {
-        FilterError {
-            more,
-            ..located(Problem::new(at, message), &self.text)
+        let mut error = located(Problem::new(at, message), &self.text);
+        for line in more {
+            error.0 += &format!("\n    {line}");
         }
+        error
     }
 }
 
@@ -67,24 +65,8 @@ impl FromStr for TestFilter {
 }
 
 fn located(problem: Problem, text: &str) -> FilterError {
-    FilterError {
-        diagnostic: Box::new(problem.located(Path::new(""), text)),
-        more: Vec::new(),
-    }
-}
-
-impl fmt::Display for FilterError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{}{}",
-            self.diagnostic.message,
-            self.diagnostic.excerpt()
-        )?;
-        self.more
-            .iter()
-            .try_for_each(|line| write!(f, "\n    {line}"))
-    }
+    let diagnostic = problem.located(Path::new(""), text);
+    FilterError(format!("{}{}", diagnostic.message, diagnostic.excerpt()))
 }
 
 /// An expression that selects tests.

@@ -176,12 +176,13 @@ impl Collector {
             }
             _ => return Ok(()),
         };
-        match (depth, null) {
-            (1, true) => {}
-            (1, false) => return Err((line, format!("'{key}' is not a list"))),
-            (_, true) => {}
-            (_, false) => texts.push(text.to_owned()),
+        if null {
+            return Ok(());
         }
+        if depth == 1 {
+            return Err((line, format!("'{key}' is not a list")));
+        }
+        texts.push(text.to_owned());
         Ok(())
     }
 
@@ -225,14 +226,14 @@ pub enum Collection {
     Sequence,
 }
 
+/// Receives each event, with the number of its line.
+pub type Emit<'a> = &'a mut dyn FnMut(Event<'_>, usize) -> Result<(), LineError>;
+
 /// Passes the events of a document to `take`, each with its line.
 ///
 /// # Errors
 /// Invalid YAML, aliases, and the errors of `take`.
-pub fn emit_yaml_events(
-    text: &str,
-    emit: &mut dyn FnMut(Event<'_>, usize) -> Result<(), LineError>,
-) -> Result<(), LineError> {
+pub fn emit_yaml_events(text: &str, emit: Emit<'_>) -> Result<(), LineError> {
     // Pulls events one by one: the parser's own functions for loading a document recurse as deep as the document nests.
     for event in Parser::new_from_str(text) {
         let (event, span) =

@@ -5,7 +5,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use super::collect::{Collection, Event};
+use super::collect::{Collection, Emit, Event};
 use super::{LineError, MAX_DEPTH};
 
 /// Passes the events of a document to `take`, each with the line of its key. If a key has several values, the last one
@@ -13,10 +13,7 @@ use super::{LineError, MAX_DEPTH};
 ///
 /// # Errors
 /// A line that is neither `key: value` nor the continuation of one, and the errors of `take`.
-pub fn emit_events(
-    text: &str,
-    emit: &mut dyn FnMut(Event<'_>, usize) -> Result<(), LineError>,
-) -> Result<(), LineError> {
+pub fn emit_events(text: &str, emit: Emit<'_>) -> Result<(), LineError> {
     // Lines may end in \r alone.
     let text = text.replace("\r\n", "\n");
     let before = text.len() - text.trim_start().len();
@@ -26,7 +23,7 @@ pub fn emit_events(
         lines: &lines,
         next: 0,
     }
-    .dict("");
+    .dict("", 0);
     let in_text = |(line, reason): LineError| (line + blank, reason);
     mapping(&entries.map_err(in_text)?, 1, &mut |event, line| {
         emit(event, line + blank)
@@ -37,7 +34,7 @@ pub fn emit_events(
 fn mapping(
     entries: &BTreeMap<String, Field>,
     line: usize,
-    emit: &mut dyn FnMut(Event<'_>, usize) -> Result<(), LineError>,
+    emit: Emit<'_>,
 ) -> Result<(), LineError> {
     let text = |text: &str| Event::Text {
         text: Cow::Owned(text.to_owned()),
@@ -92,15 +89,7 @@ impl<'a> LineReader<'a> {
     }
 
     /// Reads `key: value` lines that all begin with this indentation.
-    fn dict(&mut self, indent: &str) -> Result<BTreeMap<String, Field>, LineError> {
-        self.dict_at(indent, 0)
-    }
-
-    fn dict_at(
-        &mut self,
-        indent: &str,
-        depth: usize,
-    ) -> Result<BTreeMap<String, Field>, LineError> {
+    fn dict(&mut self, indent: &str, depth: usize) -> Result<BTreeMap<String, Field>, LineError> {
         if depth > MAX_DEPTH {
             return Err((
                 self.next,
@@ -150,8 +139,7 @@ impl<'a> LineReader<'a> {
             let deeper = line.len() - line.trim_start().len();
             if line.starts_with(indent) && deeper > indent.len() {
                 return if line.contains(':') {
-                    self.dict_at(&line[..deeper], depth + 1)
-                        .map(LineValue::Dict)
+                    self.dict(&line[..deeper], depth + 1).map(LineValue::Dict)
                 } else {
                     Ok(LineValue::Text(self.block()))
                 };

@@ -169,9 +169,8 @@ impl Quirks {
     };
     /// The quirks of V8's reader in classic trees.
     pub const V8_CLASSIC: Self = Self {
-        lines: true,
-        greedy: true,
         bare_negative: true,
+        ..Self::V8
     };
 }
 

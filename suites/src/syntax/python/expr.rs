@@ -99,12 +99,9 @@ pub fn parse_tokens(tokens: &[Spanned<'_>]) -> Result<Expr, Problem> {
         depth: 0,
     };
     let expr = parser.expr()?;
-    parser.accept(|token| *token == Token::Newline);
-    match parser.peek() {
-        None
-        | Some(Spanned {
-            token: Token::End, ..
-        }) => Ok(expr),
+    parser.accept(&Token::Newline);
+    match parser.peek_token() {
+        None | Some(Token::End) => Ok(expr),
         Some(_) => Err(parser.unexpected("the end")),
     }
 }
@@ -120,37 +117,34 @@ impl<'t, 'a> Parser<'t, 'a> {
         self.tokens.get(self.next)
     }
 
+    fn peek_token(&self) -> Option<&'t Token<'a>> {
+        Some(&self.peek()?.token)
+    }
+
     /// Consumes the next token if `wanted` accepts it. Returns whether it did.
-    fn accept(&mut self, wanted: impl Fn(&Token<'_>) -> bool) -> bool {
-        let taken = self.peek().is_some_and(|found| wanted(&found.token));
+    fn accept(&mut self, wanted: &Token<'_>) -> bool {
+        let taken = self.peek_token() == Some(wanted);
         self.next += usize::from(taken);
         taken
     }
 
     fn accept_op(&mut self, op: &str) -> bool {
-        self.accept(|token| matches!(token, Token::Op(found) if *found == op))
+        self.accept(&Token::Op(op))
     }
 
     fn accept_word(&mut self, word: &str) -> bool {
-        self.accept(|token| matches!(token, Token::Name(found) if *found == word))
+        self.accept(&Token::Name(word))
     }
 
     /// Returns the error that the next token is not the expected one.
     fn unexpected(&self, expected: &str) -> Problem {
-        match self.peek() {
-            Some(found) => {
-                let meant = (found.token == Token::Op("=")).then_some("==");
-                let found_token = show(&found.token);
-                Problem::new(
-                    found.at,
-                    format!("expected {expected}, found {found_token}{}", hint(meant)),
-                )
-            }
-            None => Problem::new(
-                self.tokens.last().map_or(0, |token| token.at),
-                format!("expected {expected}, found the end"),
-            ),
-        }
+        let found = self.peek_token().unwrap_or(&Token::End);
+        let meant = (*found == Token::Op("=")).then_some("==");
+        let found = show(found);
+        Problem::new(
+            self.position(),
+            format!("expected {expected}, found {found}{}", hint(meant)),
+        )
     }
 
     fn position(&self) -> usize {
@@ -173,8 +167,8 @@ impl<'t, 'a> Parser<'t, 'a> {
 
     fn expr(&mut self) -> Result<Expr, Problem> {
         self.descend()?;
-        let expr = self.chain("or", Kind::Or, |parser| {
-            parser.chain("and", Kind::And, Self::not)
+        let expr = self.chain(&Token::Name("or"), Kind::Or, |parser| {
+            parser.chain(&Token::Name("and"), Kind::And, Self::not)
         });
         self.depth -= 1;
         expr
@@ -183,17 +177,17 @@ impl<'t, 'a> Parser<'t, 'a> {
     /// Parses `operand (word operand)*`.
     fn chain(
         &mut self,
-        word: &str,
+        operator: &Token<'_>,
         kind: fn(Vec<Expr>) -> Kind,
         operand: impl Fn(&mut Self) -> Result<Expr, Problem>,
     ) -> Result<Expr, Problem> {
         let first = operand(self)?;
-        if !self.accept_word(word) {
+        if !self.accept(operator) {
             return Ok(first);
         }
         let at = first.at;
         let mut operands = vec![first, operand(self)?];
-        while self.accept_word(word) {
+        while self.accept(operator) {
             operands.push(operand(self)?);
         }
         Ok(Expr {
@@ -260,19 +254,7 @@ impl<'t, 'a> Parser<'t, 'a> {
     }
 
     fn sum(&mut self) -> Result<Expr, Problem> {
-        let first = self.postfix()?;
-        if !self.accept_op("+") {
-            return Ok(first);
-        }
-        let at = first.at;
-        let mut terms = vec![first, self.postfix()?];
-        while self.accept_op("+") {
-            terms.push(self.postfix()?);
-        }
-        Ok(Expr {
-            at,
-            kind: Kind::Sum(terms),
-        })
+        self.chain(&Token::Op("+"), Kind::Sum, Self::postfix)
     }
 
     /// Parses an atom and, if it is a name, the subscripts, calls and attributes after it. Each of them nests the
@@ -280,13 +262,7 @@ impl<'t, 'a> Parser<'t, 'a> {
     /// depth inside the brackets, so they are rejected there.
     fn postfix(&mut self) -> Result<Expr, Problem> {
         let depth = self.depth;
-        let named = matches!(
-            self.peek(),
-            Some(Spanned {
-                token: Token::Name(_),
-                ..
-            })
-        );
+        let named = matches!(self.peek_token(), Some(Token::Name(_)));
         let mut expr = self.atom()?;
         if !named {
             return Ok(expr);
@@ -302,15 +278,11 @@ impl<'t, 'a> Parser<'t, 'a> {
                 Kind::Index(Box::new(expr), Box::new(index))
             } else if self.accept_op("(") {
                 self.descend()?;
-                let (arguments, _) = self.items_of(")", Self::argument)?;
+                let (arguments, _) = self.items(")", Self::argument)?;
                 Kind::Call(Box::new(expr), arguments)
             } else if self.accept_op(".") {
                 self.descend()?;
-                let Some(Spanned {
-                    token: Token::Name(name),
-                    ..
-                }) = self.peek()
-                else {
+                let Some(Token::Name(name)) = self.peek_token() else {
                     return Err(self.unexpected("a name"));
                 };
                 self.next += 1;
@@ -334,11 +306,7 @@ impl<'t, 'a> Parser<'t, 'a> {
             Token::Str(first) => {
                 self.next += 1;
                 let mut text = first.clone();
-                while let Some(Spanned {
-                    token: Token::Str(more),
-                    ..
-                }) = self.peek()
-                {
+                while let Some(Token::Str(more)) = self.peek_token() {
                     self.next += 1;
                     text.push_str(more);
                 }
@@ -364,11 +332,11 @@ impl<'t, 'a> Parser<'t, 'a> {
             }
             Token::Op("[") => {
                 self.next += 1;
-                Kind::List(self.items("]")?.0)
+                Kind::List(self.items("]", Self::expr)?.0)
             }
             Token::Op("(") => {
                 self.next += 1;
-                let (mut items, comma) = self.items(")")?;
+                let (mut items, comma) = self.items(")", Self::expr)?;
                 match (items.len(), comma) {
                     // Parentheses alone do not make a tuple: the expression keeps its own kind.
                     (1, false) => return items.pop().ok_or_else(|| self.unexpected(EXPECTED)),
@@ -410,33 +378,23 @@ impl<'t, 'a> Parser<'t, 'a> {
         })
     }
 
-    fn items(&mut self, close: &str) -> Result<(Vec<Expr>, bool), Problem> {
-        self.items_of(close, Self::expr)
-    }
-
     /// Parses items up to and including the closing bracket. Also returns whether there was a comma.
-    fn items_of(
+    fn items(
         &mut self,
         close: &str,
         item: fn(&mut Self) -> Result<Expr, Problem>,
     ) -> Result<(Vec<Expr>, bool), Problem> {
         let mut items = Vec::new();
         let mut comma = false;
-        loop {
-            if self.accept_op(close) {
-                return Ok((items, comma));
-            }
-            if !items.is_empty() {
-                if !self.accept_op(",") {
-                    return Err(self.unexpected(&format!("',' or '{close}'")));
-                }
-                comma = true;
-                if self.accept_op(close) {
-                    return Ok((items, comma));
-                }
-            }
+        while !self.accept_op(close) {
             items.push(item(self)?);
+            if self.accept_op(",") {
+                comma = true;
+            } else if self.peek_token() != Some(&Token::Op(close)) {
+                return Err(self.unexpected(&format!("',' or '{close}'")));
+            }
         }
+        Ok((items, comma))
     }
 
     /// Parses a set or a dictionary, after its opening brace.

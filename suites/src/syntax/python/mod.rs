@@ -5,7 +5,6 @@
 //! code that is executed. All of them share one tokenizer and one expression parser. Nesting is limited
 //! ([`expr::MAX_DEPTH`]), and every error has a position.
 
-use std::fmt;
 use std::path::{Path, PathBuf};
 
 pub mod expr;
@@ -39,6 +38,11 @@ impl Problem {
         }
     }
 
+    /// Returns a problem at the start of a value in a TOML file.
+    pub fn in_value<T>(value: &toml::Spanned<T>, message: impl Into<String>) -> Self {
+        Self::new(value.span().start, message)
+    }
+
     /// Adds file, line and column. An offset past the end counts as the end.
     pub fn located(self, file: &Path, text: &str) -> Diagnostic {
         let mut at = self.at.min(text.len());
@@ -66,7 +70,8 @@ impl Problem {
 ///     'a': [FIAL],
 ///           ^
 /// ```
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}:{line}:{column}: {message}{}", file.display(), self.excerpt())]
 pub struct Diagnostic {
     /// The path of the file.
     pub file: PathBuf,
@@ -79,8 +84,6 @@ pub struct Diagnostic {
     /// The message for the user.
     pub message: String,
 }
-
-impl std::error::Error for Diagnostic {}
 
 impl Diagnostic {
     /// Returns the line with a caret below the position, each on a line of its own.
@@ -101,24 +104,6 @@ impl Diagnostic {
             .map(|c| if c == '\t' { '\t' } else { ' ' })
             .collect();
         format!("\n    {shown}\n    {indent}^")
-    }
-}
-
-impl fmt::Display for Diagnostic {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            file,
-            line,
-            column,
-            message,
-            ..
-        } = self;
-        write!(
-            f,
-            "{}:{line}:{column}: {message}{}",
-            file.display(),
-            self.excerpt()
-        )
     }
 }
 

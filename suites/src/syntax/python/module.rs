@@ -6,7 +6,7 @@ use std::path::Path;
 use serde::Deserialize;
 
 use super::expr::{Expr, Kind, parse_tokens};
-use super::token::{Spanned, Token, each_line};
+use super::token::{Spanned, Token, each_line, outside_brackets};
 use super::{Diagnostic, Problem};
 
 /// The limit of the number of values in the assignments of one module. Sums of sums can double with every line; V8's
@@ -34,13 +34,31 @@ pub enum ModuleValue {
 impl ModuleValue {
     /// Returns the strings of a list of strings. Returns `None` for any other value.
     pub fn strings(&self) -> Option<Vec<String>> {
-        let Self::List(items) = self else { return None };
-        items
+        self.items()?.iter().map(Self::string).collect()
+    }
+
+    /// Returns the text, if this is a string.
+    pub fn string(&self) -> Option<String> {
+        match self {
+            Self::Str(text) => Some(text.clone()),
+            _ => None,
+        }
+    }
+
+    /// Returns the items, if this is a list.
+    pub fn items(&self) -> Option<&[Self]> {
+        match self {
+            Self::List(items) => Some(items),
+            _ => None,
+        }
+    }
+
+    /// Returns the entries, if this is a dictionary whose keys are strings and whose values `convert` accepts.
+    pub fn entries<T>(&self, convert: fn(&Self) -> Option<T>) -> Option<Vec<(String, T)>> {
+        let Self::Dict(pairs) = self else { return None };
+        pairs
             .iter()
-            .map(|item| match item {
-                Self::Str(text) => Some(text.clone()),
-                _ => None,
-            })
+            .map(|(key, value)| Some((key.string()?, convert(value)?)))
             .collect()
     }
 
@@ -196,8 +214,7 @@ impl Module {
             }
             Change::Call("extend", items) => sum(at, vec![old(), argument(items)?]),
             Change::Call("update", more) => merged(old(), argument(more)?).ok_or_else(unknown),
-            Change::Call(..) => Err(unknown()),
-            Change::Unknown => Err(unknown()),
+            Change::Call(..) | Change::Unknown => Err(unknown()),
         }
     }
 
@@ -369,23 +386,6 @@ impl<'t, 'a> Change<'t, 'a> {
             _ => None,
         }
     }
-}
-
-/// Returns the index of the first operator `wanted` that is outside of all brackets.
-fn outside_brackets(tokens: &[Spanned<'_>], wanted: &str) -> Option<usize> {
-    let mut depth = 0_usize;
-    tokens.iter().position(|token| {
-        let Token::Op(op) = token.token else {
-            return false;
-        };
-        let found = depth == 0 && op == wanted;
-        match op {
-            "[" | "(" | "{" => depth += 1,
-            "]" | ")" | "}" => depth = depth.saturating_sub(1),
-            _ => {}
-        }
-        found
-    })
 }
 
 /// Sets the value of a dictionary's key. An existing key keeps its position.

@@ -42,21 +42,14 @@ pub struct Generated {
 /// # Errors
 /// Text that is not a program of this kind, or a program that fails or exceeds a limit; with the position.
 pub fn generate(file: &Path, text: &str) -> Result<Vec<Generated>, Diagnostic> {
-    let mut run = Run {
-        steps: 0,
-        call_depth: 0,
-        text: 0,
-        scopes: Vec::new(),
-        tests: Vec::new(),
-    };
+    let mut run = Run::default();
     let globals = run.scope(None);
-    for native in [Native::Test, Native::Template] {
-        globals.set(native.name(), ObjectValue::Native(native));
-    }
+    globals.set("Test", ObjectValue::TestFunction);
+    globals.set("Template", ObjectValue::TemplateFunction);
     let result = parse(text).and_then(|program| run.block(&program, &globals));
     // Functions in a scope keep that scope alive: clearing it breaks the cycle.
     for scope in &run.scopes {
-        scope.clear();
+        scope.names.take();
     }
     match result {
         Ok(_) => Ok(run.tests),
@@ -64,6 +57,7 @@ pub fn generate(file: &Path, text: &str) -> Result<Vec<Generated>, Diagnostic> {
     }
 }
 
+#[derive(Default)]
 struct Run {
     steps: usize,
     call_depth: usize,
@@ -74,6 +68,7 @@ struct Run {
 }
 
 /// The arguments of a call, by position and by name.
+#[derive(Default)]
 struct Arguments {
     positional: Vec<ObjectValue>,
     named: Vec<(String, ObjectValue)>,
@@ -87,6 +82,20 @@ impl Arguments {
         }
         let at = self.named.iter().position(|(have, _)| have == name)?;
         Some(self.named.swap_remove(at).1)
+    }
+
+    /// Checks that no arguments of a call are left over.
+    fn check_all_used(&self, at: usize, parameters: usize) -> Result<(), Problem> {
+        if let Some((name, _)) = self.named.first() {
+            return Err(Problem::new(at, format!("unknown parameter '{name}'")));
+        }
+        if self.positional.len() > parameters {
+            return Err(Problem::new(
+                at,
+                format!("expected at most {parameters} arguments"),
+            ));
+        }
+        Ok(())
     }
 }
 
@@ -103,43 +112,38 @@ impl Run {
     }
 
     fn scope(&mut self, outer: Option<Rc<Scope>>) -> Rc<Scope> {
-        let scope = Rc::new(Scope::new(outer));
+        let scope = Rc::new(Scope {
+            names: RefCell::default(),
+            outer,
+        });
         self.scopes.push(Rc::clone(&scope));
         scope
     }
 
     /// Returns the value, or an error if it nests too deep: comparing and dropping a value recurses.
     fn shallow(&mut self, at: usize, value: ObjectValue) -> Result<ObjectValue, Problem> {
-        match self.depth(at, &value)? {
-            depth if depth > MAX_DEPTH => Err(Problem::new(
+        if self.depth(at, &value)? > MAX_DEPTH {
+            return Err(Problem::new(
                 at,
                 format!("values are nested more than {MAX_DEPTH} deep"),
-            )),
-            _ => Ok(value),
+            ));
         }
+        Ok(value)
     }
 
     fn depth(&mut self, at: usize, value: &ObjectValue) -> Result<usize, Problem> {
-        let mut deepest = 0;
-        let mut look = |run: &mut Self, inner: &ObjectValue| -> Result<(), Problem> {
-            run.step(at)?;
-            deepest = deepest.max(run.depth(at, inner)?);
-            Ok(())
-        };
-        match value {
-            ObjectValue::List(items) => items.iter().try_for_each(|item| look(self, item))?,
+        let parts: Vec<&ObjectValue> = match value {
+            ObjectValue::List(items) => items.iter().collect(),
             ObjectValue::Dict(pairs) | ObjectValue::Method(pairs, _) => {
-                pairs.iter().try_for_each(|(key, value)| {
-                    look(self, key).and_then(|()| look(self, value))
-                })?;
+                pairs.iter().flat_map(|(key, value)| [key, value]).collect()
             }
-            ObjectValue::Function(_, defaults, _) => {
-                defaults
-                    .iter()
-                    .flatten()
-                    .try_for_each(|default| look(self, default))?;
-            }
+            ObjectValue::Function(_, defaults, _) => defaults.iter().flatten().collect(),
             _ => return Ok(0),
+        };
+        let mut deepest = 0;
+        for part in parts {
+            self.step(at)?;
+            deepest = deepest.max(self.depth(at, part)?);
         }
         Ok(deepest + 1)
     }
@@ -261,7 +265,7 @@ impl Run {
             Kind::Sum(terms) => {
                 let mut terms = terms.iter();
                 let mut total = match terms.next() {
-                    Some(short_circuit) => self.value(short_circuit, scope)?,
+                    Some(first) => self.value(first, scope)?,
                     None => ObjectValue::None,
                 };
                 for term in terms {
@@ -312,10 +316,7 @@ impl Run {
             },
             Kind::Call(of, arguments) => {
                 let function = self.value(of, scope)?;
-                let mut given = Arguments {
-                    positional: Vec::new(),
-                    named: Vec::new(),
-                };
+                let mut given = Arguments::default();
                 for argument in arguments {
                     match &argument.kind {
                         Kind::Named(name, value) => {
@@ -329,8 +330,8 @@ impl Run {
             Kind::Not(of) => ObjectValue::Bool(!self.value(of, scope)?.truthy()),
             Kind::And(operands) => self.short_circuit(operands, scope, false)?,
             Kind::Or(operands) => self.short_circuit(operands, scope, true)?,
-            Kind::Compare(short_circuit, rest) => {
-                let mut left = self.value(short_circuit, scope)?;
+            Kind::Compare(first, rest) => {
+                let mut left = self.value(first, scope)?;
                 for (comparison, operand) in rest {
                     let right = self.value(operand, scope)?;
                     if !self.compare(&left, *comparison, &right, operand.at)? {
@@ -374,10 +375,10 @@ impl Run {
             Comparison::In | Comparison::NotIn => {}
             _ => return Err(Problem::new(at, "only ==, !=, in and not in are supported")),
         }
-        let within = match (how, right) {
-            (_, ObjectValue::List(items)) => items.iter().any(|item| item.equals(left)),
-            (_, ObjectValue::Dict(pairs)) => pairs.iter().any(|(key, _)| key.equals(left)),
-            (_, ObjectValue::Str(text)) => match left {
+        let within = match right {
+            ObjectValue::List(items) => items.iter().any(|item| item.equals(left)),
+            ObjectValue::Dict(pairs) => pairs.iter().any(|(key, _)| key.equals(left)),
+            ObjectValue::Str(text) => match left {
                 ObjectValue::Str(part) => text.contains(&**part),
                 _ => return Err(Problem::new(at, "only a string can be in a string")),
             },
@@ -412,7 +413,7 @@ impl Run {
                     };
                     scope.set(name, value.ok_or_else(missing)?);
                 }
-                self.check_all_used(at, &given, function.parameters.len())?;
+                given.check_all_used(at, function.parameters.len())?;
                 self.call_depth += 1;
                 if self.call_depth > MAX_CALLS {
                     return Err(Problem::new(
@@ -424,30 +425,27 @@ impl Run {
                 self.call_depth -= 1;
                 Ok(returned.unwrap_or(ObjectValue::None))
             }
-            ObjectValue::Native(Native::Template) => {
-                let name = self.text_of(at, given.take(0, "name"))?;
-                let source = self.text_of(at, given.take(1, "source"))?;
-                self.check_all_used(at, &given, 2)?;
+            ObjectValue::TemplateFunction => {
+                let name = text_of(at, given.take(0, "name"))?;
+                let source = text_of(at, given.take(1, "source"))?;
+                given.check_all_used(at, 2)?;
                 Ok(ObjectValue::Template(name, source))
             }
-            ObjectValue::Native(Native::Test) => {
-                let name = self.text_of(at, given.take(0, "name"))?;
-                let source = self.text_of(at, given.take(1, "source"))?;
+            ObjectValue::TestFunction => {
+                let name = text_of(at, given.take(0, "name"))?;
+                let source = text_of(at, given.take(1, "source"))?;
                 let expectation = given.take(2, "expectation");
                 let extra_flags = match given.take(3, "extra_flags") {
                     None => Vec::new(),
                     Some(ObjectValue::List(flags)) => flags
                         .iter()
-                        .map(|flag| {
-                            self.text_of(at, Some(flag.clone()))
-                                .map(|flag| String::from(&*flag))
-                        })
+                        .map(|flag| text_of(at, Some(flag.clone())).map(|flag| flag.to_string()))
                         .collect::<Result<_, _>>()?,
                     Some(_) => {
                         return Err(Problem::new(at, "extra_flags should be a list of strings"));
                     }
                 };
-                self.check_all_used(at, &given, 4)?;
+                given.check_all_used(at, 4)?;
                 self.test(
                     at,
                     name.to_string(),
@@ -459,14 +457,14 @@ impl Run {
             ObjectValue::Template(name, source) => {
                 let replacement = given.take(0, "replacement");
                 let expectation = given.take(1, "expectation");
-                self.check_all_used(at, &given, 2)?;
+                given.check_all_used(at, 2)?;
                 let Some(ObjectValue::Dict(replacement)) = replacement else {
                     return Err(Problem::new(at, "expected a dictionary of replacements"));
                 };
                 let mut pairs = Vec::with_capacity(replacement.len());
                 for (key, value) in replacement.iter() {
-                    let key = self.text_of(at, Some(key.clone()))?;
-                    pairs.push((format!("${key}"), self.text_of(at, Some(value.clone()))?));
+                    let key = text_of(at, Some(key.clone()))?;
+                    pairs.push((format!("${key}"), text_of(at, Some(value.clone()))?));
                 }
                 // V8 replaces in the order of a dictionary, in which `$opname` happens to come before `$op`.
                 pairs.sort_by(|(a, _), (b, _)| b.len().cmp(&a.len()).then_with(|| a.cmp(b)));
@@ -481,39 +479,13 @@ impl Run {
                 self.test(at, name, source, expectation, Vec::new())
             }
             ObjectValue::Method(pairs, keys) => {
-                self.check_all_used(at, &given, 0)?;
+                given.check_all_used(at, 0)?;
                 let items = pairs
                     .iter()
                     .map(|(key, value)| if keys { key.clone() } else { value.clone() });
                 Ok(ObjectValue::List(Rc::new(items.collect())))
             }
             _ => Err(Problem::new(at, "this cannot be called")),
-        }
-    }
-
-    /// Checks that no arguments of a call are left over.
-    fn check_all_used(
-        &self,
-        at: usize,
-        given: &Arguments,
-        parameters: usize,
-    ) -> Result<(), Problem> {
-        if let Some((name, _)) = given.named.first() {
-            return Err(Problem::new(at, format!("unknown parameter '{name}'")));
-        }
-        if given.positional.len() > parameters {
-            return Err(Problem::new(
-                at,
-                format!("expected at most {parameters} arguments"),
-            ));
-        }
-        Ok(())
-    }
-
-    fn text_of(&self, at: usize, value: Option<ObjectValue>) -> Result<Rc<str>, Problem> {
-        match value {
-            Some(ObjectValue::Str(text)) => Ok(text),
-            _ => Err(Problem::new(at, "expected a string")),
         }
     }
 
@@ -527,9 +499,7 @@ impl Run {
     ) -> Result<ObjectValue, Problem> {
         let expectation = match expectation {
             None | Some(ObjectValue::None) => None,
-            Some(ObjectValue::Str(text)) => {
-                Some(String::from(&*text)).filter(|text| !text.is_empty())
-            }
+            Some(ObjectValue::Str(text)) => Some(text.to_string()).filter(|text| !text.is_empty()),
             Some(_) => return Err(Problem::new(at, "expected the name of an error, or None")),
         };
         self.string(at, format!("{name}{source}"))?;
@@ -543,25 +513,9 @@ impl Run {
     }
 }
 
-/// A function that the suite provides to its programs.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Native {
-    Test,
-    Template,
-}
-
-impl Native {
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Self::Test => "Test",
-            Self::Template => "Template",
-        }
-    }
-}
-
 /// A value. Clones share their contents.
 #[derive(Clone)]
-pub(super) enum ObjectValue {
+enum ObjectValue {
     None,
     Bool(bool),
     Int(i64),
@@ -569,7 +523,10 @@ pub(super) enum ObjectValue {
     List(Rc<Vec<ObjectValue>>),
     Dict(Rc<Vec<(ObjectValue, ObjectValue)>>),
     Function(Rc<Function>, Rc<Vec<Option<ObjectValue>>>, Rc<Scope>),
-    Native(Native),
+    /// The built-in function `Test`, which adds a test.
+    TestFunction,
+    /// The built-in function `Template`.
+    TemplateFunction,
     /// The result of `Template(name, source)`: a function that takes replacements and an expectation.
     Template(Rc<str>, Rc<str>),
     /// A dictionary's `keys` (true) or `values` (false) as a method that is not called yet.
@@ -577,7 +534,7 @@ pub(super) enum ObjectValue {
 }
 
 impl ObjectValue {
-    pub(super) fn truthy(&self) -> bool {
+    fn truthy(&self) -> bool {
         match self {
             Self::None => false,
             Self::Bool(value) => *value,
@@ -589,7 +546,7 @@ impl ObjectValue {
         }
     }
 
-    pub(super) fn equals(&self, other: &Self) -> bool {
+    fn equals(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::None, Self::None) => true,
             (Self::Bool(a), Self::Bool(b)) => a == b,
@@ -604,30 +561,17 @@ impl ObjectValue {
 }
 
 /// The names of one function call, or of the whole program.
-pub(super) struct Scope {
+struct Scope {
     names: RefCell<HashMap<String, ObjectValue>>,
     outer: Option<Rc<Scope>>,
 }
 
 impl Scope {
-    /// Returns an empty scope inside `outer`.
-    pub(super) fn new(outer: Option<Rc<Self>>) -> Self {
-        Self {
-            names: RefCell::default(),
-            outer,
-        }
-    }
-
-    /// Removes all names. Functions in a scope keep that scope alive, so this breaks the reference cycle.
-    pub(super) fn clear(&self) {
-        self.names.take();
-    }
-
-    pub(super) fn set(&self, name: &str, value: ObjectValue) {
+    fn set(&self, name: &str, value: ObjectValue) {
         self.names.borrow_mut().insert(name.into(), value);
     }
 
-    pub(super) fn get(&self, name: &str) -> Option<ObjectValue> {
+    fn get(&self, name: &str) -> Option<ObjectValue> {
         let mut scope = self;
         loop {
             if let Some(value) = scope.names.borrow().get(name) {
@@ -635,6 +579,13 @@ impl Scope {
             }
             scope = scope.outer.as_deref()?;
         }
+    }
+}
+
+fn text_of(at: usize, value: Option<ObjectValue>) -> Result<Rc<str>, Problem> {
+    match value {
+        Some(ObjectValue::Str(text)) => Ok(text),
+        _ => Err(Problem::new(at, "expected a string")),
     }
 }
 

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use super::Problem;
 use super::expr::{Expr, MAX_DEPTH, parse_tokens};
-use super::token::{Spanned, Token, tokenize_python2};
+use super::token::{Spanned, Token, outside_brackets, tokenize_python2};
 
 /// A statement.
 #[derive(Debug)]
@@ -308,23 +308,14 @@ impl<'l, 't, 'a> StatementParser<'l, 't, 'a> {
 }
 
 /// Splits tokens at the commas that are outside of all brackets.
-fn split_at_commas<'t, 'a>(tokens: &'t [Spanned<'a>]) -> Vec<&'t [Spanned<'a>]> {
+fn split_at_commas<'t, 'a>(mut tokens: &'t [Spanned<'a>]) -> Vec<&'t [Spanned<'a>]> {
     let mut pieces = Vec::new();
-    let mut depth = 0_usize;
-    let mut start = 0;
-    for (i, token) in tokens.iter().enumerate() {
-        match token.token {
-            Token::Op("(" | "[" | "{") => depth += 1,
-            Token::Op(")" | "]" | "}") => depth = depth.saturating_sub(1),
-            Token::Op(",") if depth == 0 => {
-                pieces.push(&tokens[start..i]);
-                start = i + 1;
-            }
-            _ => {}
-        }
+    while let Some(comma) = outside_brackets(tokens, ",") {
+        pieces.push(&tokens[..comma]);
+        tokens = &tokens[comma + 1..];
     }
-    if start < tokens.len() {
-        pieces.push(&tokens[start..]);
+    if !tokens.is_empty() {
+        pieces.push(tokens);
     }
     pieces
 }

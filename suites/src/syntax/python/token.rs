@@ -247,8 +247,7 @@ fn escape(text: &str, raw: bool, unicode: bool) -> Option<(String, usize)> {
         'b' => '\x08',
         'f' => '\x0c',
         'v' => '\x0b',
-        'u' if !unicode => return Some((text[..whole].into(), whole)),
-        'x' | 'u' => {
+        'x' | 'u' if c == 'x' || unicode => {
             let digits = if c == 'x' { 2 } else { 4 };
             return match code_point(text.get(2..2 + digits), 16) {
                 Some(c) => Some((c.into(), 2 + digits)),
@@ -272,6 +271,23 @@ fn escape(text: &str, raw: bool, unicode: bool) -> Option<(String, usize)> {
 fn code_point(digits: Option<&str>, radix: u32) -> Option<char> {
     let digits = digits.filter(|digits| digits.chars().all(|c| c.is_digit(radix)))?;
     char::from_u32(u32::from_str_radix(digits, radix).ok()?)
+}
+
+/// Returns the index of the first operator `wanted` that is outside of all brackets.
+pub fn outside_brackets(tokens: &[Spanned<'_>], wanted: &str) -> Option<usize> {
+    let mut depth = 0_usize;
+    tokens.iter().position(|token| {
+        let Token::Op(op) = token.token else {
+            return false;
+        };
+        let found = depth == 0 && op == wanted;
+        match op {
+            "[" | "(" | "{" => depth += 1,
+            "]" | ")" | "}" => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+        found
+    })
 }
 
 #[cfg(test)]

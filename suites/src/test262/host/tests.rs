@@ -223,7 +223,7 @@ fn accepted(host: &str, error: &str, stderr: &str) -> Vec<Phase> {
                 kind: error.into(),
             }),
             asynchronous: false,
-            uncaught: Host::named(host).unwrap().uncaught().clone(),
+            uncaught: Host::named(host).unwrap().uncaught.clone(),
             harness: HarnessReport::Silent,
         };
         judge(&by, &output, None).why.is_none()

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
 
-use crate::expectations::Variable;
+use crate::expectations::ConditionValue;
 use crate::kit::error::BuildConfigError;
 use crate::v8::dialect::{Dialect, Simulator};
 use crate::v8::runner_source::{Key, Keys};
@@ -65,7 +65,7 @@ fn named_keys(
     for key in keys {
         variables.insert(
             key.variable.clone(),
-            Variable::Bool(flag(config, &key.key)? != key.inverted),
+            ConditionValue::Bool(flag(config, &key.key)? != key.inverted),
         );
     }
     let mips = if MIPS.contains(&arch.as_str()) {
@@ -106,15 +106,15 @@ fn every(
     if !lenient && let Some(key) = missing.first() {
         return Err(BuildConfigError::Lacks(key.into()));
     }
-    let mut variables: BTreeMap<String, Variable> = config
+    let mut variables: BTreeMap<String, ConditionValue> = config
         .iter()
         .map(|(key, value)| (key.clone(), variable(value)))
         .collect();
     for key in &missing {
-        variables.insert(key.clone(), Variable::Bool(false));
+        variables.insert(key.clone(), ConditionValue::Bool(false));
     }
     let simulator = match dialect.build.simulator {
-        Simulator::Key(key) => Some(variables.get(key).is_some_and(Variable::is_true)),
+        Simulator::Key(key) => Some(variables.get(key).is_some_and(ConditionValue::is_true)),
         _ => None,
     };
     Ok(StatedConfig {
@@ -127,14 +127,16 @@ fn every(
 }
 
 /// Converts a value to a variable of conditions.
-fn variable(value: &Value) -> Variable {
+fn variable(value: &Value) -> ConditionValue {
     match value {
-        Value::Bool(value) => Variable::Bool(*value),
-        Value::String(text) => Variable::Text(text.clone()),
-        Value::Number(number) => number.as_i64().map_or(Variable::Other(true), Variable::Int),
-        Value::Array(items) => Variable::Many(items.iter().map(variable).collect()),
-        Value::Object(entries) => Variable::Other(!entries.is_empty()),
-        Value::Null => Variable::None,
+        Value::Bool(value) => ConditionValue::Bool(*value),
+        Value::String(text) => ConditionValue::Text(text.clone()),
+        Value::Number(number) => number
+            .as_i64()
+            .map_or(ConditionValue::Other(true), ConditionValue::Int),
+        Value::Array(items) => ConditionValue::Many(items.iter().map(variable).collect()),
+        Value::Object(entries) => ConditionValue::Other(!entries.is_empty()),
+        Value::Null => ConditionValue::None,
     }
 }
 
@@ -144,7 +146,7 @@ pub struct StatedConfig {
     /// The architecture, by V8's name.
     pub arch: String,
     /// Status variables, by name.
-    pub variables: BTreeMap<String, Variable>,
+    pub variables: BTreeMap<String, ConditionValue>,
     /// The properties of a MIPS build, until V8 11.4.
     pub mips: Option<Mips>,
     /// Whether tests run on a simulator, if the configuration states it.
@@ -209,10 +211,13 @@ mod tests {
             ("odd", Some(Value::Array(Vec::new()))),
         ];
         let stated = newest(&changes, false).unwrap();
-        assert_eq!(stated.variables["brand_new"], Variable::Bool(true));
-        assert_eq!(stated.variables["flavour"], Variable::Text("sweet".into()));
-        assert_eq!(stated.variables["level"], Variable::Int(3));
-        assert_eq!(stated.variables["odd"], Variable::Many(Vec::new()));
+        assert_eq!(stated.variables["brand_new"], ConditionValue::Bool(true));
+        assert_eq!(
+            stated.variables["flavour"],
+            ConditionValue::Text("sweet".into())
+        );
+        assert_eq!(stated.variables["level"], ConditionValue::Int(3));
+        assert_eq!(stated.variables["odd"], ConditionValue::Many(Vec::new()));
         assert_eq!(
             (stated.arch.as_str(), stated.simulator),
             ("x64", Some(false))
@@ -238,7 +243,7 @@ mod tests {
         let stated = newest(&[("tsan", None)], true).unwrap();
         assert_eq!(
             (stated.missing, stated.variables["tsan"].clone()),
-            (vec!["tsan".into()], Variable::Bool(false))
+            (vec!["tsan".into()], ConditionValue::Bool(false))
         );
     }
 

@@ -1,12 +1,12 @@
 //! Finds the build.
 
-use std::io;
 use std::path::{Path, PathBuf};
 
-use flotilla_os::ReadRoot;
+use flotilla_os::{ReadRoot, is_absent};
 
 use super::classic_mode;
-use crate::kit::error::OpenError;
+use crate::files::names_in;
+use crate::kit::error::{OpenError, ReadError};
 use crate::kit::options::Options;
 
 /// The configuration file of a build.
@@ -47,7 +47,7 @@ pub fn find(options: &Options) -> Result<Option<LocatedBuild>, OpenError> {
             return Ok(Some(found));
         }
     }
-    if options.outdir != Options::default().outdir {
+    if options.has_named_outdir() {
         return Ok(None);
     }
     let mut found = builds(&options.root);
@@ -82,15 +82,8 @@ pub fn in_directory(root: &ReadRoot, dir: PathBuf) -> Result<Option<LocatedBuild
     let file = dir.join(CONFIG_FILE);
     match root.read(&file) {
         Ok(bytes) => Ok(Some(LocatedBuild { dir, file, bytes })),
-        Err(e)
-            if matches!(
-                e.kind(),
-                io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
-            ) =>
-        {
-            Ok(None)
-        }
-        Err(source) => Err(OpenError::Read { path: file, source }),
+        Err(error) if is_absent(&error) => Ok(None),
+        Err(source) => Err(ReadError { path: file, source }.into()),
     }
 }
 
@@ -98,10 +91,9 @@ pub fn in_directory(root: &ReadRoot, dir: PathBuf) -> Result<Option<LocatedBuild
 pub fn builds(root: &ReadRoot) -> Vec<String> {
     let mut found: Vec<String> = Vec::new();
     for place in BUILDS {
-        let entries = root.list(place).into_iter().flatten().flatten();
-        let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
         found.extend(
-            names
+            names_in(root, place)
+                .iter()
                 .map(|name| format!("{place}/{name}"))
                 .filter(|dir| root.join(dir).join(CONFIG_FILE).is_file()),
         );
@@ -123,16 +115,13 @@ fn fits(dir: &str, options: &Options) -> bool {
 /// Returns the builds of a classic tree, which only their directory's name describes: directories in `outdir` called
 /// `ARCH.MODE`, sorted.
 pub fn classic(root: &ReadRoot, outdir: &Path) -> Vec<String> {
-    let entries = root.list(outdir).into_iter().flatten().flatten();
-    let mut found: Vec<String> = entries
-        .filter(|entry| entry.path().is_dir())
-        .filter_map(|entry| entry.file_name().into_string().ok())
-        .filter(|name| {
-            name.split_once('.')
+    let mut found = names_in(root, outdir);
+    found.retain(|name| {
+        root.join(outdir).join(name).is_dir()
+            && name
+                .split_once('.')
                 .is_some_and(|(_, mode)| classic_mode(mode).is_ok())
-        })
-        .collect();
-    found.sort_unstable();
+    });
     found
 }
 

@@ -10,7 +10,7 @@ use locate::LocatedBuild;
 pub use self::locate::find as find_build;
 use super::dialect::{Dchecks, Dialect, Layout, Property, SANITIZED, Simulator};
 use super::runner_source::{Key, Keys, build_keys, unbuilt_variables};
-use crate::expectations::Variable;
+use crate::expectations::ConditionValue;
 use crate::kind::Mode;
 use crate::kit::error::OpenError;
 use crate::kit::host_arch;
@@ -55,7 +55,7 @@ pub struct V8Build {
     /// Keys that the configuration should have but lacks. Only a tree newer than the newest known version has any.
     pub missing: Vec<String>,
     /// Status variables by name, with their values.
-    pub(super) variables: BTreeMap<String, Variable>,
+    pub(super) variables: BTreeMap<String, ConditionValue>,
     /// The variables that hold the properties used by the runner.
     properties: &'static [(Property, &'static str)],
     /// The keys of the configuration, if they are known by name.
@@ -91,18 +91,14 @@ impl V8Build {
             && let Some(build) = Self::from_dir_name(&outdir, options, dialect, &keys)?
         {
             // A build's configuration says more than its directory's name.
-            let says = build
-                .dir
-                .clone()
-                .map(|dir| locate::in_directory(&options.root, dir))
-                .transpose()?
-                .flatten();
-            return match says {
-                Some(found) => Self::configured(found, options, dialect, &keys, lenient),
-                None => Ok(build),
-            };
+            if let Some(dir) = &build.dir
+                && let Some(found) = locate::in_directory(&options.root, dir.clone())?
+            {
+                return Self::configured(found, options, dialect, &keys, lenient);
+            }
+            return Ok(build);
         }
-        if options.outdir != Options::default().outdir && options.suites.shell_dir.is_none() {
+        if options.has_named_outdir() && options.suites.shell_dir.is_none() {
             return Err(OpenError::NoBuild {
                 dir: outdir,
                 found: locate::builds(&options.root),
@@ -220,7 +216,7 @@ impl V8Build {
 
     fn with_mode(options: &Options, dialect: &Dialect, keys: &Keys, mode: Mode) -> Self {
         let arch = options.arch.clone().unwrap_or_else(|| host_arch().into());
-        let mut variables: BTreeMap<String, Variable> = match keys {
+        let mut variables: BTreeMap<String, ConditionValue> = match keys {
             Keys::Named(keys) => keys
                 .iter()
                 .map(|key| (key.variable.clone(), key.unbuilt.into()))
@@ -321,7 +317,7 @@ impl V8Build {
             None if variable == SANITIZED => Property::SANITIZERS
                 .iter()
                 .any(|property| self.has(*property)),
-            value => value.is_some_and(Variable::is_true),
+            value => value.is_some_and(ConditionValue::is_true),
         }
     }
 
@@ -385,9 +381,9 @@ impl V8Build {
             let holding = self.keys.iter().filter(|key| self.is(&key.variable));
             return holding.filter_map(|key| key.shown.clone()).collect();
         }
-        let shown = |(name, value): (&String, &Variable)| match value {
-            Variable::Bool(true) => Some(name.clone()),
-            Variable::Text(text) if !text.is_empty() => Some(format!("{name}=\"{text}\"")),
+        let shown = |(name, value): (&String, &ConditionValue)| match value {
+            ConditionValue::Bool(true) => Some(name.clone()),
+            ConditionValue::Text(text) if !text.is_empty() => Some(format!("{name}=\"{text}\"")),
             _ => None,
         };
         self.variables.iter().filter_map(shown).collect()
@@ -409,12 +405,9 @@ fn with_name_of_dir(dir: &Path, options: &Options) -> Option<Options> {
         .split_once('.')
         .filter(|(_, mode)| classic_mode(mode).is_ok())
         .unzip();
-    let own = |stated: &Option<String>, name: Option<&str>| {
-        stated.clone().or_else(|| name.map(String::from))
-    };
     Some(Options {
-        arch: own(&options.arch, arch),
-        mode: own(&options.mode, mode),
+        arch: options.arch.clone().or(arch.map(String::from)),
+        mode: options.mode.clone().or(mode.map(String::from)),
         ..options.clone()
     })
 }
@@ -472,12 +465,14 @@ pub fn classic_mode(name: &str) -> Result<Mode, OpenError> {
     Mode::CLASSIC
         .into_iter()
         .find(|mode| mode.label() == name)
-        .ok_or_else(|| OpenError::Option {
-            option: "--mode",
-            value: name.into(),
-            reason: format!(
-                "expected one of {}",
-                Mode::CLASSIC.map(Mode::label).join(", ")
-            ),
+        .ok_or_else(|| {
+            OpenError::option(
+                "--mode",
+                name,
+                format!(
+                    "expected one of {}",
+                    Mode::CLASSIC.map(Mode::label).join(", ")
+                ),
+            )
         })
 }

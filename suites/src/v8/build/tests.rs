@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::{Map, Value};
 
 use super::{V8Build, host_arch};
-use crate::expectations::{Variable, Variables};
+use crate::expectations::{ConditionValue, Variables};
 use crate::kind::Mode;
 use crate::kit::error::OpenError;
 use crate::kit::options::{Options, Shell};
@@ -91,11 +91,14 @@ fn a_configuration_gives_variables() {
     );
     assert_eq!(variables.get("arch"), Some(&"ia32".into()));
     assert!(
-        variables.is("has_webassembly")
-            && variables.is("no_i18n")
-            && variables.is("optimize_for_size")
+        is_true(&variables, "has_webassembly")
+            && is_true(&variables, "no_i18n")
+            && is_true(&variables, "optimize_for_size")
     );
-    assert!(variables.is("simulator_run"), "target_cpu is another one");
+    assert!(
+        is_true(&variables, "simulator_run"),
+        "target_cpu is another one"
+    );
     assert_eq!(build.detected(), ["no_i18n", "webassembly"]);
     assert_eq!(variables.get("mips_arch_variant"), Some(&false.into()));
 }
@@ -140,10 +143,10 @@ fn every_key_of_a_newer_build_is_a_variable() {
             && !build.has(Property::SlowDchecks)
     );
     let variables = variables(&build, &NEWEST, &[]);
-    assert!(variables.is("official_build") && variables.is("is_ios"));
+    assert!(is_true(&variables, "official_build") && is_true(&variables, "is_ios"));
     assert_eq!(variables.get("mode"), Some(&"debug".into()));
     assert_eq!(variables.get("system"), Some(&"ios".into()));
-    assert_eq!(variables.get("device_type"), Some(&Variable::None));
+    assert_eq!(variables.get("device_type"), Some(&ConditionValue::None));
     assert_eq!(variables.get("mips_arch_variant"), Some(&"".into()));
     assert!(build.detected().contains(&"official_build".to_owned()));
 }
@@ -151,7 +154,7 @@ fn every_key_of_a_newer_build_is_a_variable() {
 #[test]
 fn a_simulator_is_recognized_by_its_key_unless_an_option_overrides_it() {
     let build = read(&NEWEST, &newest(&[("simulator_run", true.into())])).unwrap();
-    assert!(variables(&build, &NEWEST, &[]).is("simulator_run"));
+    assert!(is_true(&variables(&build, &NEWEST, &[]), "simulator_run"));
     let options = Options {
         v8: V8Options {
             dont_skip_slow_simulator_tests: true,
@@ -159,11 +162,10 @@ fn a_simulator_is_recognized_by_its_key_unless_an_option_overrides_it() {
         },
         ..Options::default()
     };
-    assert!(
-        !build
-            .variables(&options, &[], &NEWEST, &[])
-            .is("simulator_run")
-    );
+    assert!(!is_true(
+        &build.variables(&options, &[], &NEWEST, &[]),
+        "simulator_run"
+    ));
 }
 
 #[test]
@@ -177,7 +179,10 @@ fn simd_is_off_by_flags_and_for_some_architectures() {
             ]),
             _ => newest(&[("arch", arch.into())]),
         };
-        variables(&read(dialect, &config).unwrap(), dialect, flags).is("no_simd_hardware")
+        is_true(
+            &variables(&read(dialect, &config).unwrap(), dialect, flags),
+            "no_simd_hardware",
+        )
     };
     assert!(!is_off(&NEWEST, "x64", &[]) && is_off(&NEWEST, "x64", &["--noenable-ssse3"]));
     assert!(
@@ -349,9 +354,7 @@ fn an_engine_that_is_named_needs_no_build_of_its_kind() {
             (None, foreign, Mode::Debug)
         );
         let simulator = |options: &Options| {
-            build
-                .variables(options, &[], &V5_4, &[])
-                .is("simulator_run")
+            is_true(&build.variables(options, &[], &V5_4, &[]), "simulator_run")
         };
         assert!(simulator(&options));
         assert!(!simulator(&Options {
@@ -397,4 +400,8 @@ fn without_a_build_this_host_counts() {
         V8Build::read(&options, &V9_2, false),
         Err(OpenError::NoBuild { .. })
     ));
+}
+
+fn is_true(variables: &Variables, name: &str) -> bool {
+    variables.get(name) == Some(&ConditionValue::Bool(true))
 }

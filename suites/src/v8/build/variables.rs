@@ -2,7 +2,7 @@
 
 use super::V8Build;
 use super::host::{has_lsx, host_system, lacks_simd};
-use crate::expectations::{Variable, Variables};
+use crate::expectations::{ConditionValue, Variables};
 use crate::kit::error::{BuildConfigError, OpenError};
 use crate::kit::options::Options;
 use crate::kit::owned;
@@ -43,7 +43,7 @@ impl V8Build {
             variables.set(name, false);
         }
         for name in dialect.none_variables {
-            variables.set(*name, Variable::None);
+            variables.set(*name, ConditionValue::None);
         }
         // V8 10.3 to 11.4: builds whose isolates cannot share memory.
         if self.variables.contains_key("shared_ro_heap")
@@ -51,7 +51,8 @@ impl V8Build {
         {
             let cages =
                 self.is("pointer_compression") && !self.is("pointer_compression_shared_cage");
-            let barriers = self.variables.get("write_barriers") != Some(&Variable::Bool(false));
+            let barriers =
+                self.variables.get("write_barriers") != Some(&ConditionValue::Bool(false));
             variables.set(
                 "no_js_shared_memory",
                 !self.is("shared_ro_heap") || cages || !barriers,
@@ -98,8 +99,8 @@ impl V8Build {
             variables.set(
                 "mips_arch_variant",
                 match &self.mips {
-                    Some(mips) => Variable::Text(mips.variant.clone()),
-                    None => Variable::Bool(false),
+                    Some(mips) => ConditionValue::Text(mips.variant.clone()),
+                    None => ConditionValue::Bool(false),
                 },
             );
         }

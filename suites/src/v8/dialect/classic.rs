@@ -1,8 +1,8 @@
 //! The rules of V8 3.14 to 6.5, whose runner has no test processors.
 
-use super::older::V7_0;
+use super::older::{DEBUGGER_7_6, INSPECTOR_7_6, INTL_7_1, MESSAGE_7_6, PREPARSER, V7_0};
 use super::versions::{
-    BENCHMARKS, CCTEST, DEBUGGER, FUZZER, INSPECTOR, INTL, MESSAGE, MJSUNIT, MKGROKDUMP, MOZILLA,
+    BENCHMARKS, CCTEST, FUZZER, INSPECTOR, MESSAGE, MJSUNIT, MKGROKDUMP, MOZILLA, ONLY_FLAGS,
     SUITE, TEST262, UNITTESTS, WASM_SPEC_TESTS, WEBKIT, hidden_key, inverted, key,
 };
 use super::{
@@ -66,26 +66,15 @@ const MJSUNIT_5: SuiteRules = SuiteRules {
 };
 
 const MESSAGE_5: SuiteRules = SuiteRules {
-    directives: Directives {
-        module: true,
-        ..MESSAGE.directives
-    },
-    extensions: JS,
     order: SOURCE_FIRST,
     variants: SuiteVariants::And("preparser"),
-    ..MESSAGE
+    ..MESSAGE_7_6
 };
 
 const PREPARSER_5: SuiteRules = SuiteRules {
-    name: "preparser",
+    extensions: JS,
     order: NO_MODE,
-    listing: Listing::Templates {
-        throws: "--throws",
-        expectation: false,
-        files: false,
-    },
-    variants: SuiteVariants::Default,
-    ..CLASSIC
+    ..PREPARSER
 };
 
 /// Until V8 5.0, the suite also has files with expectations.
@@ -183,22 +172,9 @@ const SIMDJS_5: SuiteRules = SuiteRules {
 };
 
 const INTL_5: SuiteRules = SuiteRules {
-    extensions: JS,
     order: ORDER,
-    excluded_files: &[
-        "assert.js",
-        "utils.js",
-        "regexp-assert.js",
-        "regexp-prepare.js",
-    ],
-    before: &["assert.js", "utils.js", "regexp-prepare.js"],
-    after: &["regexp-assert.js"],
-    directives: Directives {
-        flags: true,
-        ..CLASSIC.directives
-    },
-    unset_env: &[],
-    ..INTL
+    directives: ONLY_FLAGS,
+    ..INTL_7_1
 };
 
 /// The suite until V8 5.0.
@@ -230,10 +206,7 @@ const fn files_first(rules: SuiteRules) -> SuiteRules {
 const SUITES_6_5: Suites = Suites::new(&[
     files_first(MJSUNIT_5),
     files_first(MESSAGE_5),
-    files_first(SuiteRules {
-        extensions: JS,
-        ..WEBKIT
-    }),
+    files_first(WEBKIT_5),
     files_first(INTL_5),
     files_first(DEBUGGER_5),
     files_first(INSPECTOR_6),
@@ -242,10 +215,7 @@ const SUITES_6_5: Suites = Suites::new(&[
     BENCHMARKS_5,
     CCTEST_5,
     UNITTESTS_5,
-    SuiteRules {
-        order: &[Part::Seed, Part::Files, Part::Extra],
-        ..MKGROKDUMP
-    },
+    MKGROKDUMP_6,
 ]);
 
 const fn suites(
@@ -256,11 +226,7 @@ const fn suites(
     [
         MJSUNIT_5,
         MESSAGE_5,
-        SuiteRules {
-            extensions: JS,
-            order: ORDER,
-            ..WEBKIT
-        },
+        WEBKIT_5,
         intl,
         preparser,
         FUZZER_5,
@@ -282,10 +248,7 @@ const fn suites(
         TEST262_5,
         DEBUGGER_5,
         inspector,
-        SuiteRules {
-            order: &[Part::Seed, Part::Files, Part::Extra],
-            ..MKGROKDUMP
-        },
+        MKGROKDUMP_6,
         SuiteRules {
             extensions: JS,
             order: ORDER,
@@ -301,27 +264,31 @@ const SUITES_6: Suites = Suites::new(&suites(INTL_5, PREPARSER_5, INSPECTOR_6));
 const SUITES_5_4: Suites = Suites::new(&suites(INTL_5, PREPARSER_5, INSPECTOR_5));
 const SUITES_4: Suites = Suites::new(&suites(INTL_4, PREPARSER_4, INSPECTOR_5));
 
-/// The suite from V8 5.7 on.
-const DEBUGGER_5: SuiteRules = SuiteRules {
+const WEBKIT_5: SuiteRules = SuiteRules {
     extensions: JS,
     order: ORDER,
-    directives: Directives {
-        module: true,
-        ..DEBUGGER.directives
-    },
-    ..DEBUGGER
+    ..WEBKIT
+};
+
+const MKGROKDUMP_6: SuiteRules = SuiteRules {
+    order: FUZZER_5.order,
+    ..MKGROKDUMP
+};
+
+/// The suite from V8 5.7 on.
+const DEBUGGER_5: SuiteRules = SuiteRules {
+    order: ORDER,
+    ..DEBUGGER_7_6
 };
 
 /// The suite from V8 5.6 on.
 const INSPECTOR_6: SuiteRules = SuiteRules {
-    extensions: JS,
     order: ORDER,
-    excluded_files: &["protocol-test.js"],
     directives: Directives {
         quoted: true,
         ..INSPECTOR.directives
     },
-    ..INSPECTOR
+    ..INSPECTOR_7_6
 };
 
 /// At first the suite had no flags except those of its source, which came after the files.
@@ -362,11 +329,7 @@ const fn suites_3(mjsunit: &'static [Part]) -> [SuiteRules; 5] {
             ..PREPARSER_5
         },
         CCTEST_5,
-        SuiteRules {
-            extensions: JS,
-            order: ORDER,
-            ..WEBKIT
-        },
+        WEBKIT_5,
     ]
 }
 
@@ -424,9 +387,6 @@ pub const V5_4: Dialect = Dialect {
         ..V7_0.build
     },
     timeouts: Timeouts {
-        default: 60.0,
-        debug: 4.0,
-        slow_arch: 2.0,
         slow_archs: &[
             "android_arm",
             "android_arm64",
@@ -442,11 +402,10 @@ pub const V5_4: Dialect = Dialect {
             "x87",
             "arm64",
         ],
-        builds: &[("predictable", 2.0)],
-        words: &[("--stress-opt", 4.0), ("--noenable-vfp3", 2.0)],
         words_in_source: false,
         slow: 2.0,
         always: 1.0,
+        ..V7_0.timeouts
     },
     suites: &SUITES_5_4,
     slow_variants: &["stress"],

@@ -5,8 +5,8 @@
 //! are read from it ([`crate::v8::runner_source`]).
 
 use super::versions::{
-    BENCHMARKS, CCTEST, DEBUGGER, DEBUGGING, FUZZER, INSPECTOR, INTL, MESSAGE, MJSUNIT, MKGROKDUMP,
-    MOZILLA, SUITE, SUITES_9_2, TEST262, TIMEOUTS_9_2, UNITTESTS, V9_2, WASM_API_TESTS, WASM_JS,
+    BENCHMARKS, CCTEST, DEBUGGER, FUZZER, INSPECTOR, INTL, MESSAGE, MJSUNIT, MKGROKDUMP, MOZILLA,
+    SUITE, SUITES_9_2, TEST262, TIMEOUTS_9_2, UNITTESTS, V9_2, WASM_API_TESTS, WASM_JS,
     WASM_SPEC_TESTS, WEBKIT, hidden_key, inverted, key,
 };
 use super::{
@@ -15,28 +15,12 @@ use super::{
 };
 use crate::kit::options::Sharding;
 
-const SUITES_8_4: Suites = Suites::new(&[
-    MJSUNIT,
-    MESSAGE,
-    WEBKIT,
-    INTL,
-    DEBUGGER,
-    SuiteRules {
-        excluded_files: &["protocol-test.js"],
-        ..INSPECTOR
-    },
-    TEST262,
-    MOZILLA,
-    CCTEST,
-    UNITTESTS,
-    FUZZER,
-    BENCHMARKS,
-    MKGROKDUMP,
-    DEBUGGING,
-    WASM_JS,
-    WASM_SPEC_TESTS,
-    WASM_API_TESTS,
-]);
+const SUITES_8_4: Suites = Suites::with(&SUITES_9_2, &[INSPECTOR_8_4]);
+
+const INSPECTOR_8_4: SuiteRules = SuiteRules {
+    excluded_files: &["protocol-test.js"],
+    ..INSPECTOR
+};
 
 const JS_ONLY: &[&str] = &[".js"];
 
@@ -55,7 +39,7 @@ const MJSUNIT_7_6: SuiteRules = SuiteRules {
     ..MJSUNIT
 };
 
-const MESSAGE_7_6: SuiteRules = SuiteRules {
+pub(super) const MESSAGE_7_6: SuiteRules = SuiteRules {
     extensions: JS_ONLY,
     directives: Directives {
         module: true,
@@ -64,7 +48,7 @@ const MESSAGE_7_6: SuiteRules = SuiteRules {
     ..MESSAGE
 };
 
-const DEBUGGER_7_6: SuiteRules = SuiteRules {
+pub(super) const DEBUGGER_7_6: SuiteRules = SuiteRules {
     extensions: JS_ONLY,
     directives: Directives {
         module: true,
@@ -73,14 +57,13 @@ const DEBUGGER_7_6: SuiteRules = SuiteRules {
     ..DEBUGGER
 };
 
-const INSPECTOR_7_6: SuiteRules = SuiteRules {
+pub(super) const INSPECTOR_7_6: SuiteRules = SuiteRules {
     extensions: JS_ONLY,
-    excluded_files: &["protocol-test.js"],
-    ..INSPECTOR
+    ..INSPECTOR_8_4
 };
 
 /// Tests from the suite's templates get neither a seed nor the mode's flags.
-const PREPARSER: SuiteRules = SuiteRules {
+pub(super) const PREPARSER: SuiteRules = SuiteRules {
     name: "preparser",
     listing: Listing::Templates {
         throws: "--throws",
@@ -98,10 +81,7 @@ const SUITES_7_8: Suites = Suites::new(&[
     WEBKIT,
     INTL,
     DEBUGGER,
-    SuiteRules {
-        excluded_files: &["protocol-test.js"],
-        ..INSPECTOR
-    },
+    INSPECTOR_8_4,
     TEST262,
     MOZILLA,
     CCTEST,
@@ -115,37 +95,7 @@ const SUITES_7_8: Suites = Suites::new(&[
     PREPARSER,
 ]);
 
-const SUITES_7_6: Suites = Suites::new(&[
-    MJSUNIT_7_6,
-    MESSAGE_7_6,
-    SuiteRules {
-        extensions: JS_ONLY,
-        ..WEBKIT
-    },
-    INTL_7_6,
-    DEBUGGER_7_6,
-    INSPECTOR_7_6,
-    SuiteRules {
-        extensions: JS_ONLY,
-        ..TEST262
-    },
-    SuiteRules {
-        extensions: JS_ONLY,
-        ..MOZILLA
-    },
-    CCTEST,
-    UNITTESTS,
-    FUZZER,
-    BENCHMARKS,
-    MKGROKDUMP,
-    WASM_JS,
-    SuiteRules {
-        extensions: JS_ONLY,
-        ..WASM_SPEC_TESTS
-    },
-    WASM_API_TESTS,
-    PREPARSER,
-]);
+const SUITES_7_6: Suites = Suites::with(&SUITES_7_1, &[INTL_7_6, WASM_JS, WASM_API_TESTS]);
 
 /// The suite keeps the environment's `LC_ALL`.
 const INTL_7_6: SuiteRules = SuiteRules {
@@ -154,7 +104,7 @@ const INTL_7_6: SuiteRules = SuiteRules {
     ..INTL
 };
 
-const INTL_7_1: SuiteRules = SuiteRules {
+pub(super) const INTL_7_1: SuiteRules = SuiteRules {
     excluded_files: &[
         "assert.js",
         "utils.js",

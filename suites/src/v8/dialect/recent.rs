@@ -5,13 +5,13 @@
 
 use super::builtin::VARIANTS_13_8;
 use super::versions::{
-    BENCHMARKS, CCTEST, FUZZER, INSPECTOR, MESSAGE, MJSUNIT, MKGROKDUMP, SUITE, SUITES_9_2,
-    TEST262, TIMEOUTS_9_2, UNITTESTS, V9_2, WASM_SPEC_TESTS,
+    BENCHMARKS, CCTEST, FUZZER, INSPECTOR, MESSAGE, MJSUNIT, MKGROKDUMP, ONLY_FLAGS, SUITE,
+    SUITES_9_2, TEST262, TIMEOUTS_9_2, UNITTESTS, V9_2, WASM_SPEC_TESTS,
 };
 use super::{
-    BuildRules, ConfigKeys, Contradictions, Dialect, Directives, Judging, Listing, NamedBy, NoSimd,
-    Property, SANITIZED, Simulator, Since, SuiteRules, SuiteVariants, Suites, Templates,
-    Test262Rules, Timeouts, Version,
+    BuildRules, ConfigKeys, Contradictions, Dialect, Judging, Listing, NamedBy, NoSimd, Property,
+    SANITIZED, Simulator, Since, SuiteRules, SuiteVariants, Suites, Templates, Test262Rules,
+    Timeouts, Version,
 };
 use crate::files::binary::Format;
 use crate::kind::TERM_GRACE;
@@ -679,10 +679,7 @@ const V13_5: Dialect = Dialect {
 
 const FILECHECK: SuiteRules = SuiteRules {
     name: "filecheck",
-    directives: Directives {
-        flags: true,
-        ..SUITE.directives
-    },
+    directives: ONLY_FLAGS,
     isolates: false,
     judging: Judging::FileCheck,
     ..SUITE

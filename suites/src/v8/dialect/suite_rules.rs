@@ -48,14 +48,8 @@ impl Suites {
 
     /// Returns the rules of the suite called `name`.
     pub fn find(&self, name: &str) -> Option<&'static SuiteRules> {
-        let mut suites = Some(self);
-        while let Some(Self { own, base }) = suites {
-            if let Some(rules) = own.iter().find(|rules| rules.name == name) {
-                return Some(rules);
-            }
-            suites = *base;
-        }
-        None
+        let own = self.own.iter().find(|rules| rules.name == name);
+        own.or_else(|| self.base?.find(name))
     }
 }
 

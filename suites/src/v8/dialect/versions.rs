@@ -53,6 +53,12 @@ const NO_DIRECTIVES: Directives = Directives {
     quoted: false,
 };
 
+/// Tests can have `// Flags:`, and no other directive.
+pub(super) const ONLY_FLAGS: Directives = Directives {
+    flags: true,
+    ..NO_DIRECTIVES
+};
+
 pub(super) const MJSUNIT: SuiteRules = SuiteRules {
     name: "mjsunit",
     excluded_files: &["mjsunit.js", "mjsunit_numfuzz.js"],
@@ -60,21 +66,17 @@ pub(super) const MJSUNIT: SuiteRules = SuiteRules {
     number_fuzzer_file: Some("mjsunit_numfuzz.js"),
     harness_optional: true,
     directives: Directives {
-        flags: true,
         files: true,
         env: true,
         file_name: true,
-        ..NO_DIRECTIVES
+        ..ONLY_FLAGS
     },
     ..SUITE
 };
 
 pub(super) const MESSAGE: SuiteRules = SuiteRules {
     name: "message",
-    directives: Directives {
-        flags: true,
-        ..NO_DIRECTIVES
-    },
+    directives: ONLY_FLAGS,
     removed_flags: &["--enable-slow-asserts"],
     isolates: false,
     judging: Judging::Template,
@@ -87,10 +89,9 @@ pub(super) const WEBKIT: SuiteRules = SuiteRules {
     before: &["resources/standalone-pre.js"],
     after: &["resources/standalone-post.js"],
     directives: Directives {
-        flags: true,
         files: true,
         file_name: true,
-        ..NO_DIRECTIVES
+        ..ONLY_FLAGS
     },
     judging: Judging::Lines { comments: true },
     ..SUITE
@@ -101,9 +102,8 @@ pub(super) const INTL: SuiteRules = SuiteRules {
     excluded_files: &["assert.js", "utils.js"],
     before: &["assert.js", "utils.js"],
     directives: Directives {
-        flags: true,
         env: true,
-        ..NO_DIRECTIVES
+        ..ONLY_FLAGS
     },
     flags: &["--allow-natives-syntax"],
     // V8's runner deletes it from its own environment (https://crbug.com/v8/8845).
@@ -117,9 +117,8 @@ pub(super) const DEBUGGER: SuiteRules = SuiteRules {
     before: &["../mjsunit/mjsunit.js", "test-api.js"],
     files_first: false,
     directives: Directives {
-        flags: true,
         files: true,
-        ..NO_DIRECTIVES
+        ..ONLY_FLAGS
     },
     flags: &["--enable-inspector", "--allow-natives-syntax"],
     ..SUITE
@@ -132,10 +131,7 @@ pub(super) const INSPECTOR: SuiteRules = SuiteRules {
     excluded_files: &["protocol-test.js", "wasm-inspector-test.js"],
     excluded_dirs: &["resources"],
     before: &["protocol-test.js"],
-    directives: Directives {
-        flags: true,
-        ..NO_DIRECTIVES
-    },
+    directives: ONLY_FLAGS,
     isolates: false,
     judging: Judging::Lines { comments: false },
     ..SUITE

@@ -5,6 +5,7 @@ use flotilla_os::ReadRoot;
 use super::{between, captures, function, tokens};
 use crate::syntax::python::token::Token;
 use crate::v8::dialect::{ConfigKey, ConfigKeys, Dialect};
+use crate::v8::tables::{BASE_RUNNER, BUILD_CONFIG};
 
 /// A key of `v8_build_config.json`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,12 +48,8 @@ pub enum Keys {
     },
 }
 
-/// The files that may have `class BuildConfig`, newer ones first.
-const CONFIG_FILES: [&str; 2] = [
-    "tools/testrunner/build_config.py",
-    "tools/testrunner/base_runner.py",
-];
-const BASE_RUNNER: &str = CONFIG_FILES[1];
+/// The files that may have `class BuildConfig` and the timeout factors, newer ones first.
+pub(super) const CONFIG_FILES: [&str; 2] = [BUILD_CONFIG, BASE_RUNNER];
 /// The GN file whose action writes the configuration.
 const BUILD_GN: &str = "BUILD.gn";
 /// Keys whose variables have a fixed value if there is no build. Other variables are false, except inverted ones whose

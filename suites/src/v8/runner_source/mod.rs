@@ -12,12 +12,13 @@ use memchr::memmem;
 use serde::Deserialize;
 
 use super::dialect::Part;
+use crate::syntax::python::Module;
 use crate::syntax::python::token::{Spanned, Token, bare_tokens, tokenize};
-use crate::syntax::python::{Module, ModuleValue};
 
 mod build_keys;
 mod suite_config;
 
+use build_keys::CONFIG_FILES;
 pub use build_keys::{Key, Keys, build_keys, false_variables, unbuilt_variables};
 pub use suite_config::SuiteConfig;
 
@@ -134,17 +135,11 @@ fn parts(text: &str, method: &str) -> Option<Vec<Part>> {
     (parts.len() > 6 && once).then_some(parts)
 }
 
-/// The files that may have the factors, newer ones first.
-const FACTOR_FILES: [&str; 2] = [
-    "tools/testrunner/build_config.py",
-    "tools/testrunner/base_runner.py",
-];
-
 /// Returns the factors of builds for which a variable is true. From V8 11.5 on they are in the table SCALE_FACTOR, from
 /// 10.5 on in `factors` in `timeout_scalefactor`, before that in the statements of `_timeout_scalefactor`. `None` if
 /// the tree has none of these.
 pub fn factors(root: &ReadRoot) -> Option<Vec<(String, f64)>> {
-    FACTOR_FILES.iter().find_map(|file| {
+    CONFIG_FILES.iter().find_map(|file| {
         let text = root.text(file)?;
         factors_in_table(&tokens(&text))
             .or_else(|| factors_in_statements(&function(&text, "_timeout_scalefactor")?))
@@ -205,10 +200,7 @@ fn parse_status_words(source: &str) -> Option<StatusWords> {
         let items = list.iter().filter(|token| **token != Token::Op(","));
         let word = |item: &Token<'_>| match item {
             Token::Str(text) => Some(text.clone()),
-            Token::Name(name) => match module.get(name) {
-                Ok(Some(ModuleValue::Str(text))) => Some(text.clone()),
-                _ => None,
-            },
+            Token::Name(name) => module.get(name).ok()??.string(),
             _ => None,
         };
         items.map(word).collect::<Option<_>>()
@@ -383,26 +375,26 @@ mod tests {
     fn each_era_says_them_in_its_own_way() {
         let table = "X = 1\nSCALE_FACTOR = dict(\n    slow_mode=4,\n    checked=1.5,\n)\n";
         is(
-            found(FACTOR_FILES[0], table),
+            found(CONFIG_FILES[0], table),
             &[("slow_mode", 4.0), ("checked", 1.5)],
         );
         let local = "class C:\n  def timeout_scalefactor(self, f):\n    factors = dict(a=2)\n    return f\n";
-        is(found(FACTOR_FILES[0], local), &[("a", 2.0)]);
+        is(found(CONFIG_FILES[0], local), &[("a", 2.0)]);
         let code = "class R:\n  def _timeout_scalefactor(self, options):\n    factor = 1\n    \
             if self.build_config.arch in SLOW:\n      factor *= 4.5\n    if self.build_config.small:\n      \
             factor *= 2\n    if self.build_config.odd:\n      factor *= 1.5\n    return factor\n\n  def x(self):\n    \
             if self.build_config.no:\n      factor *= 9\n";
         is(
-            found(FACTOR_FILES[1], code),
+            found(CONFIG_FILES[1], code),
             &[("small", 2.0), ("odd", 1.5)],
         );
     }
 
     #[test]
     fn unexpected_tables_are_ignored() {
-        assert_eq!(found(FACTOR_FILES[0], "SCALE_FACTOR = dict(a=f())\n"), None);
-        assert_eq!(found(FACTOR_FILES[0], "SCALE_FACTOR = 3\n"), None);
-        assert_eq!(found(FACTOR_FILES[0], "'"), None);
+        assert_eq!(found(CONFIG_FILES[0], "SCALE_FACTOR = dict(a=f())\n"), None);
+        assert_eq!(found(CONFIG_FILES[0], "SCALE_FACTOR = 3\n"), None);
+        assert_eq!(found(CONFIG_FILES[0], "'"), None);
     }
 
     const FACTOR_WORDS: [&str; 16] = [

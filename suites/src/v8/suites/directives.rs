@@ -180,15 +180,9 @@ fn is_line(source: &[u8], at: usize, text: &[u8]) -> bool {
 
 /// Decodes the text without leading and trailing white space.
 fn lossy(text: &[u8]) -> String {
-    let start = text
-        .iter()
-        .position(|byte| !is_space(*byte))
-        .unwrap_or(text.len());
-    let end = text
-        .iter()
-        .rposition(|byte| !is_space(*byte))
-        .map_or(start, |last| last + 1);
-    String::from_utf8_lossy(&text[start..end]).into_owned()
+    let text = String::from_utf8_lossy(text);
+    text.trim_matches(|c| u8::try_from(c).is_ok_and(is_space))
+        .into()
 }
 
 /// Splits the text at white space.

@@ -12,9 +12,9 @@ use crate::files::walk::{FoundFile, WalkRules, walk};
 use crate::files::{binary, read_text};
 use crate::kind::{RunFacts, Source};
 use crate::kit::error::{OpenError, ReadError};
-use crate::kit::owned;
 use crate::kit::place::Place;
-use crate::syntax::python::{Generated, generate};
+use crate::kit::{owned, text_arg};
+use crate::syntax::python::generate;
 use crate::syntax::shlex;
 use crate::v8::dialect::{Listing, NamedBy, SuiteRules};
 use crate::v8::runner_source::SuiteConfig;
@@ -143,10 +143,11 @@ fn binary_tests(format: Format, inputs: &ListingInputs<'_>) -> Result<Vec<Listed
 
 /// Lists tests of the form `python3 TEST.py -- d8 FLAGS` (V8 9.2 `test/debugging/testcfg.py`).
 fn python(rules: &SuiteRules, inputs: &ListingInputs<'_>) -> Result<Vec<ListedTest>, OpenError> {
-    let shell = match inputs.program {
-        Program::Shell(shell) => shell.clone(),
-        Program::Builtin => Arg::Text(rules.shell.into()),
-    };
+    let shell = inputs
+        .program
+        .clone()
+        .into_path()
+        .unwrap_or(text_arg(rules.shell));
     let mut tests = Vec::new();
     let scripts = SuiteRules {
         extensions: &[".py"],
@@ -164,9 +165,9 @@ fn python(rules: &SuiteRules, inputs: &ListingInputs<'_>) -> Result<Vec<ListedTe
     )?;
     for name in names {
         let file = format!("{name}.py");
-        let path = inputs.dir.path().join(&file);
+        let path = inputs.dir.join(&file);
         let text = read_text(inputs.run.root(), &path)?;
-        let mut args = vec![inputs.dir.arg(&file), Arg::Text("--".into()), shell.clone()];
+        let mut args = vec![inputs.dir.arg(&file), text_arg("--"), shell.clone()];
         args.extend(python_flags(&text).into_iter().map(Arg::Text));
         tests.push(ListedTest {
             shell: Some(PYTHON.into()),
@@ -193,18 +194,17 @@ fn python_flags(text: &str) -> Vec<String> {
 fn simdjs(root: &ReadRoot, dir: &Place) -> Result<Vec<ListedTest>, OpenError> {
     let test = |name: String| {
         let file = format!("data/src/{name}.js");
-        let source = Source::File(dir.path().join(&file));
-        let word = |word: &str| Arg::Text(word.into());
+        let source = Source::File(dir.join(&file));
         let args = vec![
             dir.arg("harness-adapt.js"),
-            word("--harmony"),
-            word("--harmony-simd"),
+            text_arg("--harmony"),
+            text_arg("--harmony-simd"),
             dir.arg(&file),
             dir.arg("harness-finish.js"),
         ];
         plain(name, args, source)
     };
-    let data = dir.path().join("data/src/benchmarks");
+    let data = dir.join("data/src/benchmarks");
     if !data.is_dir() {
         return Ok(Vec::new());
     }
@@ -247,14 +247,14 @@ fn templates(
     let names = files(root, dir.path())?;
     let mut tests = Vec::new();
     let throwing = |error: &str| {
+        let mut args = vec![text_arg(throws)];
         if expectation {
-            vec![Arg::Text(throws.into()), Arg::Text(error.into())]
-        } else {
-            vec![Arg::Text(throws.into())]
+            args.push(text_arg(error));
         }
+        args
     };
     if with_files {
-        let expected = expectations(root, &dir.path().join("preparser.expectation"))?;
+        let expected = expectations(root, &dir.join("preparser.expectation"))?;
         for name in names.iter().filter_map(|name| name.strip_suffix(".js")) {
             let file = format!("{name}.js");
             let mut args = vec![dir.arg(&file)];
@@ -265,26 +265,24 @@ fn templates(
                     .into_iter()
                     .flat_map(|e| throwing(e)),
             );
-            tests.push(plain(name, args, Source::File(dir.path().join(file))));
+            tests.push(plain(name, args, Source::File(dir.join(file))));
         }
     }
     for name in names.iter().filter_map(|name| name.strip_suffix(".pyt")) {
-        let path = dir.path().join(format!("{name}.pyt"));
+        let path = dir.join(format!("{name}.pyt"));
         let text = read_text(root, &path)?;
         let shown = path.strip_prefix(root).unwrap_or(&path);
         for test in generate(shown, &text)? {
-            let Generated {
-                name: own,
-                source,
-                expectation,
-                extra_flags,
-            } = test;
             // The preparser reads a single line.
-            let line = source.replace('\n', " ");
-            let mut args = vec![Arg::Text("-e".into()), Arg::Text(line)];
-            args.extend(expectation.iter().flat_map(|error| throwing(error)));
-            args.extend(extra_flags.into_iter().map(Arg::Text));
-            tests.push(plain(format!("{name}/{own}"), args, Source::Text(source)));
+            let line = test.source.replace('\n', " ");
+            let mut args = vec![text_arg("-e"), Arg::Text(line)];
+            args.extend(test.expectation.iter().flat_map(|error| throwing(error)));
+            args.extend(test.extra_flags.into_iter().map(Arg::Text));
+            tests.push(plain(
+                format!("{name}/{}", test.name),
+                args,
+                Source::Text(test.source),
+            ));
         }
     }
     Ok(tests)
@@ -348,14 +346,14 @@ fn fuzzer(
                     .unwrap_or_default(),
             };
             let args = vec![dir.arg(&name)];
-            let source = Source::File(dir.path().join(&name));
+            let source = Source::File(dir.join(&name));
             tests.push(ListedTest {
                 shell: Some(format!("v8_simple_{dirs}_fuzzer")),
                 ..plain(name, args, source)
             });
         };
         walk(
-            &root.at(dir.path().join(&kind)),
+            &root.at(dir.join(&kind)),
             &rules,
             |_| true,
             visit,
@@ -385,9 +383,9 @@ fn benchmark(dir: &Place, name: &str, second_gbemu: bool) -> ListedTest {
     };
     args.extend(more.iter().map(|name| file(name)));
     if octane {
-        args.extend(["-e", "BenchmarkSuite.RunSuites({});"].map(|word| Arg::Text(word.into())));
+        args.extend(["-e", "BenchmarkSuite.RunSuites({});"].map(text_arg));
     }
-    let source = Source::File(dir.path().join(format!("data/{name}.js")));
+    let source = Source::File(dir.join(format!("data/{name}.js")));
     plain(name, args, source)
 }
 

@@ -116,7 +116,7 @@ impl SuiteOpener<'_> {
                 ..Opened::default()
             });
         }
-        let path = dir.path().join(format!("{name}.status"));
+        let path = dir.join(format!("{name}.status"));
         let text = read_text(run.root(), &path)?;
         let shown = run.relative(&path);
         let status = StatusFile::read(shown, &text, *reading)?;
@@ -185,7 +185,7 @@ impl SuiteOpener<'_> {
         let mut test_dirs: Vec<PathBuf> = rules
             .test_dirs
             .iter()
-            .map(|test_dir| dir.path().join(test_dir))
+            .map(|test_dir| dir.join(test_dir))
             .collect();
         test_dirs.sort();
         let args = |files: &[&str]| {

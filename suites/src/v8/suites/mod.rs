@@ -6,7 +6,7 @@
 //! runner was asked, the cases [`follow`] its answer instead.
 
 use std::collections::HashSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use case::V8Test;
@@ -82,7 +82,7 @@ pub struct V8Suite {
 impl V8Suite {
     /// Returns the path of the file that describes the suite to V8's runner.
     pub fn config_file(&self) -> PathBuf {
-        self.dir.path().join("testcfg.py")
+        self.dir.join("testcfg.py")
     }
 
     /// True if d8 runs the suite's tests.
@@ -132,7 +132,7 @@ impl V8Suite {
 
     /// Returns the path of a test's file.
     pub fn path(&self, name: &str, key: FileKey) -> PathBuf {
-        self.dir_of(key).path().join(self.file_name(name, key))
+        self.dir_of(key).join(self.file_name(name, key))
     }
 
     /// True if any test is run by the suite's own program.
@@ -276,11 +276,7 @@ impl SuiteKind for Arc<V8Suite> {
             .extensions
             .iter()
             .map(|extension| format!("{name}{extension}"));
-        let file = files.find(|file| {
-            self.test_dirs
-                .iter()
-                .any(|dir| dir.path().join(file).is_file())
-        })?;
+        let file = files.find(|file| self.test_dirs.iter().any(|dir| dir.join(file).is_file()))?;
         let mut excluded = self
             .walk
             .excluded_dirs
@@ -327,14 +323,10 @@ impl SuiteKind for Arc<V8Suite> {
     /// Returns the suite's directories and the files that it puts before and after each test. `mjsunit` is always
     /// included, because other suites load its helpers by path.
     fn needs(&self, suite: &str, _: &NameFilter) -> Result<Needs, Bound> {
-        let below = |path: &Path| match path.strip_prefix(self.run.root()) {
-            Ok(path) => Ok(path.to_owned()),
-            Err(_) => Err(Bound::Suite(suite.to_owned())),
-        };
-        let dir = below(self.dir.path())?;
+        let dir = self.run.input_path(self.dir.path(), suite)?;
         let mut paths = vec![dir.with_file_name("mjsunit"), dir];
         for place in &self.test_dirs {
-            paths.push(below(place.path())?);
+            paths.push(self.run.input_path(place.path(), suite)?);
         }
         paths.extend(
             self.before

@@ -13,7 +13,7 @@ use super::wasm::{Meta, WPT_ROOT, meta};
 use crate::files::walk::FileKey;
 use crate::kind::{FileError, Strictness, TestError, TestRef};
 use crate::kit::error::ReadError;
-use crate::kit::owned;
+use crate::kit::{owned, owned_pairs, text_arg};
 use crate::syntax::frontmatter::{FrontmatterError, IncludeError};
 use crate::syntax::shlex::SplitError;
 use crate::v8::dialect::{Judging, Layout};
@@ -53,7 +53,7 @@ fn listed_test(suite: &V8Suite, test: &ListedTest) -> V8TestData {
     V8TestData {
         files: test.args.clone(),
         suite_flags: [test.flags.clone(), owned(suite.rules.flags)].concat(),
-        env: env(suite),
+        env: owned_pairs(suite.rules.env),
         ..V8TestData::default()
     }
 }
@@ -75,7 +75,7 @@ fn plain(
     // harness.
     let mut named = Vec::new();
     if found.file_name {
-        named.push(Arg::Text("-e".into()));
+        named.push(text_arg("-e"));
         named.push(embedded(&test));
     }
     // These paths are relative to the parent of the directory of suites.
@@ -116,20 +116,22 @@ fn plain(
         let scripts = [script.to_owned()].into_iter().chain(directories);
         files.extend(
             scripts
-                .filter(|script| tests.path().join(script).exists())
+                .filter(|script| tests.join(script).exists())
                 .map(|script| tests.arg(&script)),
         );
     }
     if found.module {
-        files.push(Arg::Text("--module".into()));
+        files.push(text_arg("--module"));
     }
     files.push(test);
     files.extend_from_slice(&suite.after);
     if rules.isolates && run.options.v8.isolates {
         let again = files.clone();
-        files.push(Arg::Text("--isolate".into()));
+        files.push(text_arg("--isolate"));
         files.extend(again);
     }
+    let mut env: BTreeMap<_, _> = owned_pairs(rules.env);
+    env.extend(found.env.unwrap_or_default());
     Ok(V8TestData {
         files,
         source_flags,
@@ -137,22 +139,9 @@ fn plain(
         negative: rules.judging == Judging::Promises
             && memchr::memmem::find(source, b"@negative").is_some(),
         suite_flags: owned(rules.flags),
-        env: env(suite)
-            .into_iter()
-            .chain(found.env.unwrap_or_default())
-            .collect(),
+        env,
         ..V8TestData::default()
     })
-}
-
-/// Returns the environment variables that all tests of a suite get.
-fn env(suite: &V8Suite) -> BTreeMap<String, String> {
-    suite
-        .rules
-        .env
-        .iter()
-        .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
-        .collect()
 }
 
 /// Returns a path relative to the directory two levels above the suite's. Absolute paths stay as they are.

@@ -8,6 +8,7 @@ use super::prepare::{SourceError, V8TestData};
 use crate::expectations::Outcomes;
 use crate::files::walk::FileKey;
 use crate::kind::{Strictness, TestRef};
+use crate::kit::text_arg;
 use crate::syntax::frontmatter::{Fields, Quirks, read};
 use crate::v8::dialect::Test262Rules;
 
@@ -15,7 +16,7 @@ use crate::v8::dialect::Test262Rules;
 pub const DETACH: &str = "detachArrayBuffer.js";
 
 /// Returns the modes that a test's flags select. In V8's suites, modules run strict and sloppy too.
-pub fn strictness(matter: &V8Frontmatter) -> Strictness {
+pub fn strictness(matter: &Fields) -> Strictness {
     if matter.has_flag("noStrict") {
         Strictness::Sloppy
     } else if matter.has_flag("onlyStrict") {
@@ -32,7 +33,7 @@ pub fn test262(
     test: TestRef<'_>,
     source: &[u8],
 ) -> Result<V8TestData, SourceError> {
-    let matter = V8Frontmatter::read(source)?;
+    let matter = frontmatter(source, Quirks::V8)?;
     let mut files = Vec::new();
     if !(rules.raw_has_no_harness && matter.has_flag("raw")) {
         files.extend_from_slice(&suite.before);
@@ -58,15 +59,15 @@ pub fn test262(
     }
     files.extend(includes(suite, &matter));
     if matter.has_flag("module") {
-        files.push(Arg::Text("--module".into()));
+        files.push(text_arg("--module"));
     }
     if rules.no_can_block && matter.has_flag("CanBlockIsFalse") {
-        files.push(Arg::Text("--no-can-block".into()));
+        files.push(text_arg("--no-can-block"));
     }
     files.push(suite.file(test.name, FileKey::unpack(test.key.0)));
 
     let mut flags = vec!["--ignore-unhandled-promises".to_string()];
-    if matter.negative {
+    if matter.negative.is_some() {
         flags.push("--throws".into());
     }
     if matter.includes.iter().any(|include| include == DETACH) {
@@ -97,14 +98,14 @@ pub fn test262(
             .find(|feature| matter.has_feature(feature))
             .cloned(),
         features: matter.features,
-        exception: matter.negative_type,
+        exception: matter.negative.and_then(|negative| negative.kind),
         asynchronous,
         ..V8TestData::default()
     })
 }
 
 /// Returns the harness files that a test includes.
-pub fn includes(suite: &V8Suite, matter: &V8Frontmatter) -> Vec<Arg> {
+pub fn includes(suite: &V8Suite, matter: &Fields) -> Vec<Arg> {
     let file = |include: &String| match include.as_str() {
         DETACH => suite.dir.arg(include),
         _ => suite.dir.arg(&format!("data/harness/{include}")),
@@ -115,94 +116,39 @@ pub fn includes(suite: &V8Suite, matter: &V8Frontmatter) -> Vec<Arg> {
 /// Reads a test's source in a classic tree (V8 5.4 `test/test262/testcfg.py`), where flags are
 /// placed among the files.
 pub fn classic(suite: &V8Suite, test: Arg, source: &[u8]) -> Result<V8TestData, SourceError> {
-    let matter = V8Frontmatter::read_classic(source)?;
-    let word = |word: &str| Arg::Text(word.into());
+    let matter = frontmatter(source, Quirks::V8_CLASSIC)?;
     let mut files = suite.before.clone();
     files.extend(includes(suite, &matter));
-    files.push(word("--harmony"));
+    files.push(text_arg("--harmony"));
     if matter.has_flag("module") {
-        files.push(word("--module"));
+        files.push(text_arg("--module"));
     }
     files.push(test);
-    if matter.negative {
-        files.push(word("--throws"));
+    if matter.negative.is_some() {
+        files.push(text_arg("--throws"));
     }
     if matter.includes.iter().any(|include| include == DETACH) {
-        files.push(word("--allow-natives-syntax"));
+        files.push(text_arg("--allow-natives-syntax"));
     }
     let strictness = strictness(&matter);
     Ok(V8TestData {
         files,
         strictness,
-        exception: matter.negative_type,
+        exception: matter.negative.and_then(|negative| negative.kind),
         ..V8TestData::default()
     })
 }
 
-/// The fields of a test's frontmatter that matter for running it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct V8Frontmatter {
-    /// The list `flags`, such as `onlyStrict`, `module`.
-    pub flags: Vec<String>,
-    /// The list `features`.
-    pub features: Vec<String>,
-    /// The list `includes`.
-    pub includes: Vec<String>,
-    /// Whether there is a `negative` at all.
-    pub negative: bool,
-    /// `negative.type`, if there is one.
-    pub negative_type: Option<String>,
-}
-
-impl V8Frontmatter {
-    /// Reads the frontmatter of a test's source. A source without frontmatter gives empty fields.
-    ///
-    /// # Errors
-    /// A line that is neither `key: value` nor the continuation of one, a value of the wrong shape, or an include
-    /// outside the harness.
-    pub fn read(source: &[u8]) -> Result<Self, SourceError> {
-        Self::read_as(source, Quirks::V8)
-    }
-
-    /// Reads the frontmatter of a test262 test in a classic tree, where until late 2016 `negative` was just the type of
-    /// the error.
-    ///
-    /// # Errors
-    /// As [`Self::read`].
-    pub fn read_classic(source: &[u8]) -> Result<Self, SourceError> {
-        Self::read_as(source, Quirks::V8_CLASSIC)
-    }
-
-    fn read_as(source: &[u8], quirks: Quirks) -> Result<Self, SourceError> {
-        let fields = read(source, quirks)?;
-        fields.check_includes()?;
-        let Fields {
-            flags,
-            features,
-            includes,
-            negative,
-            ..
-        } = fields;
-        let is_negative = negative.is_some();
-        let negative_type = negative.and_then(|negative| negative.kind);
-        Ok(Self {
-            flags,
-            features,
-            includes,
-            negative: is_negative,
-            negative_type,
-        })
-    }
-
-    /// Whether a flag is set.
-    pub fn has_flag(&self, flag: &str) -> bool {
-        self.flags.iter().any(|own| own == flag)
-    }
-
-    /// Whether the test lists a feature.
-    pub fn has_feature(&self, feature: &str) -> bool {
-        self.features.iter().any(|own| own == feature)
-    }
+/// Reads the frontmatter of a test's source. A source without frontmatter gives empty fields. Classic trees need
+/// [`Quirks::V8_CLASSIC`], because until late 2016 `negative` was just the type of the error.
+///
+/// # Errors
+/// A line that is neither `key: value` nor the continuation of one, a value of the wrong shape, or an include
+/// outside the harness.
+fn frontmatter(source: &[u8], quirks: Quirks) -> Result<Fields, SourceError> {
+    let fields = read(source, quirks)?;
+    fields.check_includes()?;
+    Ok(fields)
 }
 
 #[cfg(test)]
@@ -211,19 +157,20 @@ mod tests {
 
     use super::*;
 
-    fn read(yaml: &str) -> V8Frontmatter {
-        V8Frontmatter::read(format!("// Copyright\n/*---\n{yaml}\n---*/\ncode();").as_bytes())
-            .unwrap()
+    fn read(yaml: &str) -> Fields {
+        frontmatter(
+            format!("// Copyright\n/*---\n{yaml}\n---*/\ncode();").as_bytes(),
+            Quirks::V8,
+        )
+        .unwrap()
     }
 
     #[test]
     fn the_type_alone_is_how_2016_said_negative() {
-        let found = V8Frontmatter::read_classic(b"/*---\nnegative: SyntaxError\n---*/\n").unwrap();
-        assert_eq!(
-            (found.negative, found.negative_type.as_deref()),
-            (true, Some("SyntaxError"))
-        );
-        assert!(V8Frontmatter::read_classic(b"/*---\nnegative: [a]\n---*/\n").is_err());
+        let found =
+            frontmatter(b"/*---\nnegative: SyntaxError\n---*/\n", Quirks::V8_CLASSIC).unwrap();
+        assert_eq!(found.negative.unwrap().kind.as_deref(), Some("SyntaxError"));
+        assert!(frontmatter(b"/*---\nnegative: [a]\n---*/\n", Quirks::V8_CLASSIC).is_err());
     }
 
     #[test]
@@ -236,10 +183,7 @@ mod tests {
         assert_eq!(found.includes, ["a.js", "b.js"]);
         assert!(found.has_flag("onlyStrict") && found.has_flag("module") && !found.has_flag("no"));
         assert!(found.has_feature("class") && found.has_feature("Symbol.iterator"));
-        assert_eq!(
-            (found.negative, found.negative_type.as_deref()),
-            (true, Some("SyntaxError"))
-        );
+        assert_eq!(found.negative.unwrap().kind.as_deref(), Some("SyntaxError"));
     }
 
     #[test]
@@ -260,12 +204,12 @@ mod tests {
     #[test]
     fn a_source_without_frontmatter_declares_nothing() {
         assert_eq!(
-            V8Frontmatter::read(b"code();").unwrap(),
-            V8Frontmatter::default()
+            frontmatter(b"code();", Quirks::V8).unwrap(),
+            Fields::default()
         );
         assert_eq!(
-            V8Frontmatter::read(b"/*---\nflags: [x]").unwrap(),
-            V8Frontmatter::default()
+            frontmatter(b"/*---\nflags: [x]", Quirks::V8).unwrap(),
+            Fields::default()
         );
     }
 
@@ -273,9 +217,13 @@ mod tests {
     fn line_ends_may_be_of_any_kind() {
         let yaml = "/*---\ninfo: |\n  text\nflags: [raw]\nnegative:\n  type: Test\n---*/";
         for end in ["\n", "\r\n", "\r"] {
-            let found = V8Frontmatter::read(yaml.replace('\n', end).as_bytes()).unwrap();
+            let found = frontmatter(yaml.replace('\n', end).as_bytes(), Quirks::V8).unwrap();
             assert!(found.has_flag("raw"), "{end:?}");
-            assert_eq!(found.negative_type.as_deref(), Some("Test"), "{end:?}");
+            assert_eq!(
+                found.negative.unwrap().kind.as_deref(),
+                Some("Test"),
+                "{end:?}"
+            );
         }
     }
 
@@ -288,7 +236,7 @@ mod tests {
     #[test]
     fn what_cannot_be_understood_is_refused() {
         let refused = |yaml: &str| {
-            V8Frontmatter::read(format!("/*---\n{yaml}\n---*/").as_bytes())
+            frontmatter(format!("/*---\n{yaml}\n---*/").as_bytes(), Quirks::V8)
                 .unwrap_err()
                 .to_string()
         };
@@ -311,12 +259,12 @@ mod tests {
     proptest! {
         #[test]
         fn any_text_is_read_or_refused(yaml in "[a-z:\\[\\],>| \n'-]{0,120}") {
-            let _ = V8Frontmatter::read(format!("/*---{yaml}---*/").as_bytes());
+            let _ = frontmatter(format!("/*---{yaml}---*/").as_bytes(), Quirks::V8);
         }
 
         #[test]
         fn any_bytes_are_read_or_refused(source in any::<Vec<u8>>()) {
-            let _ = V8Frontmatter::read(&source);
+            let _ = frontmatter(&source, Quirks::V8);
         }
     }
 }

@@ -6,7 +6,7 @@ use flotilla_os::ReadRoot;
 use super::prepare::SourceError;
 use crate::kit::error::OpenError;
 use crate::syntax::python::ModuleValue;
-use crate::v8::table_file::TableFile;
+use crate::v8::table_file::{Shape, TableFile};
 
 /// The prefix of script paths that refer to the suite's own copies.
 pub const WPT_ROOT: &str = "/wasm/jsapi/";
@@ -31,21 +31,21 @@ impl FlagTables {
     pub fn read(suite_root: &ReadRoot) -> Result<Self, OpenError> {
         let source = TableFile::open(suite_root, "testcfg.py")?;
         Ok(Self {
-            proposals: table(&source, "proposal_flags")?,
-            wpt: table(&source, "wpt_flags")?,
+            proposals: source.table("proposal_flags", &SHAPE)?.unwrap_or_default(),
+            wpt: source.table("wpt_flags", &SHAPE)?.unwrap_or_default(),
         })
     }
 
     /// Returns the flags for the test called `name`, or `None` if no table matches it. The first matching entry wins.
     pub fn flags(&self, name: &str) -> Option<&[String]> {
-        let of = |table: &'_ FlagTable, dir: &str| {
-            table
-                .iter()
-                .position(|(entry, _)| name.contains(&format!("{dir}/{entry}")))
-        };
-        let proposal = of(&self.proposals, "proposals").map(|at| &self.proposals[at]);
-        let found = proposal.or_else(|| of(&self.wpt, "wpt").map(|at| &self.wpt[at]));
-        found.map(|(_, flags)| flags.as_slice())
+        for (dir, table) in [("proposals", &self.proposals), ("wpt", &self.wpt)] {
+            for (entry, flags) in table {
+                if name.contains(&format!("{dir}/{entry}")) {
+                    return Some(flags);
+                }
+            }
+        }
+        None
     }
 
     /// Returns the directory, with a trailing slash, that replaces `/wasm/jsapi/` for tests in `directory`. If several
@@ -64,33 +64,23 @@ impl FlagTables {
     }
 }
 
-fn table(source: &TableFile, name: &'static str) -> Result<FlagTable, OpenError> {
-    const SHAPE: &str = "a list of dictionaries with 'name' and 'flags'";
-    let Some(found) = source.get(name)? else {
-        return Ok(Vec::new());
+const SHAPE: Shape<FlagTable> = Shape {
+    words: "a list of dictionaries with 'name' and 'flags'",
+    convert: |value| value.items()?.iter().map(table_entry).collect(),
+};
+
+/// Reads `{'name': ..., 'flags': [...]}`.
+fn table_entry(item: &ModuleValue) -> Option<(String, Vec<String>)> {
+    let ModuleValue::Dict(pairs) = item else {
+        return None;
     };
-    let ModuleValue::List(items) = found else {
-        return Err(source.shape(name, SHAPE));
+    let get = |wanted: &str| {
+        pairs
+            .iter()
+            .find(|(key, _)| *key == ModuleValue::Str(wanted.into()))
+            .map(|(_, value)| value)
     };
-    let entry = |item: &ModuleValue| {
-        let ModuleValue::Dict(pairs) = item else {
-            return None;
-        };
-        let of = |key: &str| {
-            pairs
-                .iter()
-                .find(|(k, _)| *k == ModuleValue::Str(key.into()))
-                .map(|(_, value)| value)
-        };
-        match (of("name")?, of("flags")?.strings()?) {
-            (ModuleValue::Str(name), flags) => Some((name.clone(), flags)),
-            _ => None,
-        }
-    };
-    items
-        .iter()
-        .map(|item| entry(item).ok_or_else(|| source.shape(name, SHAPE)))
-        .collect()
+    Some((get("name")?.string()?, get("flags")?.strings()?))
 }
 
 /// The contents of a test's META directives.
