@@ -18,24 +18,19 @@ pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Why the server, or one action, has failed. Each text reads well after the server's name and a colon.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
 pub enum RemoteError {
     /// The server does not answer, and may come back.
-    #[error("{0}")]
     Unavailable(String),
     /// The server will not work for this client.
-    #[error("{0}")]
     Refused(String),
     /// The server lacks a blob or an operation.
-    #[error("{0}")]
     Missing(String),
     /// This request has failed; others may succeed.
-    #[error("{0}")]
     Failed(String),
     /// The server has done its part, but the program of an action does not start on its worker.
-    #[error("{0}")]
     Unstarted(String),
     /// An input has changed since the scan.
-    #[error("{0}")]
     Outdated(String),
 }
 

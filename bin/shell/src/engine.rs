@@ -291,14 +291,12 @@ impl Realm {
     ) -> Result<T, Stop> {
         self.context.with(|ctx| {
             run(&ctx).map_err(|error| {
-                let exception = match error {
-                    rquickjs::Error::Exception => ctx.catch(),
-                    // An error of the Rust binding becomes an ordinary exception.
-                    other => {
-                        host::throw(&ctx, &other.to_string());
-                        ctx.catch()
-                    }
-                };
+                // An error of the Rust binding becomes an ordinary exception.
+                if !error.is_exception() {
+                    host::throw(&ctx, &error.to_string());
+                }
+
+                let exception = ctx.catch();
                 exception::uncaught(&ctx, &self.host, &exception, running);
                 Stop::Threw
             })

@@ -194,13 +194,12 @@ pub fn printer<'js>(
 ) -> impl Fn(Ctx<'js>, Rest<Value<'js>>) -> Result<()> + use<'js> {
     let host = Rc::clone(host);
     move |ctx, values| {
-        let mut line = String::new();
-        for (index, value) in values.0.iter().enumerate() {
-            if index > 0 {
-                line.push(' ');
-            }
-            line.push_str(&display(&ctx, value)?);
+        let mut words = Vec::new();
+        for value in &values.0 {
+            words.push(display(&ctx, value)?);
         }
+
+        let mut line = words.join(" ");
         if newline {
             line.push('\n');
         }

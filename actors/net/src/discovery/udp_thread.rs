@@ -70,7 +70,7 @@ impl SharedCounters {
 pub(super) struct UdpThread {
     /// The UDP port that only this peer uses.
     pub(super) unicast_port: u16,
-    orders: Option<SyncSender<OutgoingDatagram>>,
+    orders: SyncSender<OutgoingDatagram>,
     wake: Option<PipeWriter>,
     thread: Option<JoinHandle<()>>,
 }
@@ -97,7 +97,7 @@ impl UdpThread {
         let (waiting, waking) = io::pipe()?;
         let (orders, queue) = sync_channel(QUEUE);
 
-        let receiver = Receiving {
+        let receiving = Receiving {
             own_key,
             own_boot,
             counters,
@@ -113,14 +113,14 @@ impl UdpThread {
             network,
             queue,
             waiting,
-            receiving: receiver,
+            receiving,
         };
         let thread = std::thread::Builder::new()
             .name("discovery".into())
             .spawn(move || thread.run())?;
         Ok(Self {
             unicast_port,
-            orders: Some(orders),
+            orders,
             wake: Some(waking),
             thread: Some(thread),
         })
@@ -131,10 +131,8 @@ impl UdpThread {
     /// # Errors
     /// [`ThreadEnded`] when the thread has ended, which it never does by itself.
     pub(super) fn send(&self, to: Destination, bytes: Vec<u8>) -> Result<(), ThreadEnded> {
-        let (Some(orders), Some(mut wake)) = (&self.orders, self.wake.as_ref()) else {
-            return Err(ThreadEnded);
-        };
-        match orders.try_send(OutgoingDatagram { to, bytes }) {
+        let mut wake = self.wake.as_ref().ok_or(ThreadEnded)?;
+        match self.orders.try_send(OutgoingDatagram { to, bytes }) {
             // The pipe has room for far more bytes than the queue has for datagrams.
             Ok(()) => wake.write_all(&[0]).map_err(|_| ThreadEnded),
             Err(TrySendError::Full(_)) => Ok(()),
@@ -145,7 +143,6 @@ impl UdpThread {
 
 impl Drop for UdpThread {
     fn drop(&mut self) {
-        self.orders = None;
         self.wake = None;
         if let Some(thread) = self.thread.take()
             && thread.join().is_err()

@@ -258,20 +258,6 @@ impl MembershipCore {
             .map(|(fingerprint, entry)| entry.peer(fingerprint))
     }
 
-    /// Returns a peer, if it is present.
-    pub fn peer(&self, fingerprint: Fingerprint) -> Option<Peer> {
-        let entry = self
-            .table
-            .get(fingerprint)
-            .filter(|entry| entry.gone.is_none())?;
-        Some(entry.peer(fingerprint))
-    }
-
-    /// Returns the number of peers that are present.
-    pub fn count(&self) -> usize {
-        self.table.count_live()
-    }
-
     /// Returns the number of remembered peers, including gone ones; at most [`Settings::capacity`].
     #[cfg(test)]
     fn remembered(&self) -> usize {

@@ -161,7 +161,7 @@ fn number(address: SocketAddr) -> usize {
 fn a_few_peers_find_each_other_within_two_seconds() {
     let mut group = Group::new(5);
     group.run(Duration::from_secs(2));
-    assert!(group.cores.iter().all(|core| core.count() == 4));
+    assert!(group.cores.iter().all(|core| core.peers().count() == 4));
     let (_, sent) = group.take_most();
     group.run(Duration::from_secs(62));
     let (received, sent_later) = group.take_most();
@@ -227,7 +227,12 @@ fn two_hundred_peers_cost_one_of_them_little() {
 fn cost_one_of_them_little(size: usize) {
     let mut group = Group::new(size);
     group.run(Duration::from_secs(10));
-    assert!(group.cores.iter().all(|core| core.count() == size - 1));
+    assert!(
+        group
+            .cores
+            .iter()
+            .all(|core| core.peers().count() == size - 1)
+    );
     let (received, sent) = group.take_most();
     println!("{size} peers that start at once, first 10 s: {received} bytes received, {sent} sent");
     let minutes = 5;
@@ -236,6 +241,11 @@ fn cost_one_of_them_little(size: usize) {
     let received = received / minutes as usize;
     let sent = sent / minutes as usize;
     println!("{size} peers, a minute: {received} bytes received, {sent} sent");
-    assert!(group.cores.iter().all(|core| core.count() == size - 1));
+    assert!(
+        group
+            .cores
+            .iter()
+            .all(|core| core.peers().count() == size - 1)
+    );
     assert!(received <= 60_000 && sent <= 1_000);
 }

@@ -175,7 +175,6 @@ pub(super) struct PeerTable {
     /// Peers that wait for a dial: proven ones first, then in the order of their tickets.
     waiting: BTreeSet<(bool, u64, Fingerprint)>,
     dialling: usize,
-    live: usize,
     proven: usize,
 }
 
@@ -190,10 +189,6 @@ impl PeerTable {
             .iter()
             .filter(|(_, entry)| entry.gone.is_none())
             .map(|(key, entry)| (*key, entry))
-    }
-
-    pub(super) fn count_live(&self) -> usize {
-        self.live
     }
 
     /// Returns the number of present peers that are no strangers. Only they may make this machine quieter: anybody can make
@@ -262,7 +257,6 @@ impl PeerTable {
                 .insert((!entry.proven, entry.ticket, fingerprint));
         }
         self.dialling += usize::from(entry.contact == Contact::Dialling);
-        self.live += usize::from(entry.gone.is_none());
         self.proven += usize::from(entry.gone.is_none() && entry.proven);
     }
 
@@ -278,7 +272,6 @@ impl PeerTable {
                 .remove(&(!entry.proven, entry.ticket, fingerprint));
         }
         self.dialling -= usize::from(entry.contact == Contact::Dialling);
-        self.live -= usize::from(entry.gone.is_none());
         self.proven -= usize::from(entry.gone.is_none() && entry.proven);
     }
 }

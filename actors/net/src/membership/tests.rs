@@ -86,6 +86,12 @@ impl Host {
         Self::with_static_peers(capacity, Vec::new())
     }
 
+    fn peer(&self, fingerprint: Fingerprint) -> Option<Peer> {
+        self.core
+            .peers()
+            .find(|peer| peer.fingerprint == fingerprint)
+    }
+
     fn with_static_peers(capacity: usize, static_peers: Vec<SocketAddr>) -> Self {
         let settings = Settings {
             own: name(OWN),
@@ -163,7 +169,7 @@ fn strangers_do_not_displace_a_spare_peer() {
     host.at(seconds(0), announce(1, 1, 1, 1));
     host.at(seconds(0), Input::Link(LinkFeedback::Spare(name(1))));
     host.at(seconds(1), announce(2, 1, 1, 2));
-    assert_eq!(host.core.peer(name(1)).unwrap().contact, Contact::Spare);
+    assert_eq!(host.peer(name(1)).unwrap().contact, Contact::Spare);
 }
 
 #[test]
@@ -181,7 +187,7 @@ fn a_new_label_is_news() {
         };
         let heard = heard_as(1, DatagramKind::Announce, presence, address(1), Way::Group);
         let news = updates(&host.at(seconds(1), heard));
-        (news, host.core.peer(name(1)).unwrap().presence.label)
+        (news, host.peer(name(1)).unwrap().presence.label)
     };
     assert_eq!(hear(1, unnamed), (1, unnamed));
     assert_eq!(hear(2, beta), (1, beta));
@@ -205,13 +211,13 @@ fn link_local_addresses_come_last() {
                 Way::Group,
             ),
         );
-        let peer = host.core.peer(name(1)).unwrap();
+        let peer = host.peer(name(1)).unwrap();
         assert_eq!(
             peer.status_addresses().next(),
             Some("[fd91::1]:9994".parse().unwrap())
         );
     }
-    let last = host.core.peer(name(1)).unwrap().status_addresses().last();
+    let last = host.peer(name(1)).unwrap().status_addresses().last();
     assert_eq!(last.unwrap().to_string(), "[fe80::1%2]:9994");
 }
 
@@ -244,12 +250,12 @@ fn a_newcomer_is_dialled_and_answered_once() {
 fn a_replay_changes_nothing_whatever_its_address() {
     let mut host = Host::new(8);
     host.at(seconds(1), announce(1, 5, 9, 1));
-    let before = host.core.peer(name(1)).unwrap();
+    let before = host.peer(name(1)).unwrap();
     for (boot, sequence) in [(5, 8), (4, 100), (5, 0)] {
         assert_eq!(host.at(seconds(2), announce(1, boot, sequence, 66)), []);
         assert_eq!(host.at(seconds(2), goodbye(1, boot, sequence)), []);
     }
-    assert_eq!(host.core.peer(name(1)).unwrap(), before);
+    assert_eq!(host.peer(name(1)).unwrap(), before);
     assert_eq!(host.core.counters().replayed, 6);
 }
 
@@ -268,7 +274,7 @@ fn a_peer_returns_after_goodbye_only_by_a_restart_not_by_a_replay() {
     for sequence in [1, 2] {
         assert_eq!(host.at(seconds(3), announce(1, 5, sequence, 1)), []);
     }
-    assert_eq!(host.core.count(), 0);
+    assert_eq!(host.core.peers().count(), 0);
     host.at(
         seconds(3),
         Input::Link(LinkFeedback::DialFailed {
@@ -277,7 +283,10 @@ fn a_peer_returns_after_goodbye_only_by_a_restart_not_by_a_replay() {
         }),
     );
     let effects = host.at(seconds(4), announce(1, 6, 1, 2));
-    assert_eq!((dials(&effects), host.core.count()), (vec![name(1)], 1));
+    assert_eq!(
+        (dials(&effects), host.core.peers().count()),
+        (vec![name(1)], 1)
+    );
 }
 
 #[test]
@@ -300,7 +309,7 @@ fn a_peer_is_gone_after_three_missed_announcements() {
         },
     );
     assert!(effects.contains(&gone));
-    assert_eq!(host.core.count(), 0);
+    assert_eq!(host.core.peers().count(), 0);
     // The peer is remembered for ten minutes, so that its replays are recognized, and then forgotten.
     assert_eq!(host.core.remembered(), 1);
     host.pass(seconds(700));
@@ -313,7 +322,7 @@ fn a_link_outlives_silence_and_its_end_is_the_peers_end() {
     host.at(seconds(1), announce(1, 1, 1, 1));
     host.at(seconds(1), Input::Link(LinkFeedback::Linked(name(1))));
     host.pass(seconds(100));
-    assert_eq!(host.core.peer(name(1)).unwrap().contact, Contact::Linked);
+    assert_eq!(host.peer(name(1)).unwrap().contact, Contact::Linked);
     let effects = host.at(seconds(100), Input::Link(LinkFeedback::LinkLost(name(1))));
     assert_eq!(
         effects,
@@ -394,12 +403,12 @@ fn a_peer_that_changes_is_never_stale() {
         heard_as(1, DatagramKind::Announce, more, address(1), Way::Group),
     );
     assert_eq!((updates(&effects), dials(&effects)), (1, vec![]));
-    let peer = host.core.peer(name(1)).unwrap();
+    let peer = host.peer(name(1)).unwrap();
     assert_eq!((peer.presence.jobs, peer.presence.serial), (9, 2));
     // A new address comes first, and causes a dial in spite of failures.
     let effects = host.at(seconds(3), announce(1, 1, 3, 2));
     assert_eq!(dials(&effects), [name(1)]);
-    let peer = host.core.peer(name(1)).unwrap();
+    let peer = host.peer(name(1)).unwrap();
     assert_eq!(
         peer.status_addresses().next(),
         Some(SocketAddr::from(([10, 0, 0, 2], 9994)))
@@ -429,7 +438,7 @@ fn a_peer_that_changes_is_never_stale() {
         }),
     );
     assert_eq!(dials(&host.at(seconds(5), announce(1, 2, 1, 3))), [name(1)]);
-    let restarted = host.core.peer(name(1)).unwrap();
+    let restarted = host.peer(name(1)).unwrap();
     assert_eq!(restarted.addresses, [SocketAddr::from(([10, 0, 0, 3], 0))]);
     assert_eq!(restarted.presence.jobs, 4);
 }
@@ -441,7 +450,7 @@ fn an_address_not_heard_from_is_dropped_and_a_copy_of_a_datagram_never_comes_fir
     // The same datagram from another address, repeated by some host or sent from the host's other interface.
     let effects = host.at(seconds(1), announce(1, 1, 1, 66));
     assert_eq!((updates(&effects), dials(&effects)), (1, vec![]));
-    let hosts = |host: &Host| host.core.peer(name(1)).unwrap().addresses;
+    let hosts = |host: &Host| host.peer(name(1)).unwrap().addresses;
     assert_eq!(hosts(&host), [address(1), address(66)].map(table::host));
     for copy in 70..90 {
         host.at(seconds(1), announce(1, 1, 1, copy));
@@ -459,7 +468,7 @@ fn another_key_at_a_known_address_is_another_peer_and_does_not_disturb_the_first
     let mut host = Host::new(8);
     host.at(seconds(1), announce(1, 1, 1, 1));
     host.at(seconds(1), Input::Link(LinkFeedback::Linked(name(1))));
-    let before = host.core.peer(name(1)).unwrap();
+    let before = host.peer(name(1)).unwrap();
     let effects = host.at(seconds(2), announce(2, 9, 9, 1));
     assert_eq!(dials(&effects), [name(2)]);
     // The dial found the first peer's key at that address.
@@ -471,9 +480,9 @@ fn another_key_at_a_known_address_is_another_peer_and_does_not_disturb_the_first
         }),
     );
     assert_eq!(dials(&host.at(seconds(7), announce(2, 9, 10, 1))), []);
-    assert_eq!(host.core.peer(name(1)).unwrap(), before);
+    assert_eq!(host.peer(name(1)).unwrap(), before);
     assert!(matches!(
-        host.core.peer(name(2)).unwrap().contact,
+        host.peer(name(2)).unwrap().contact,
         Contact::Failed { .. }
     ));
 }
@@ -617,7 +626,7 @@ fn a_flood_of_identities_is_bounded_and_leaves_proven_peers_alone() {
         assert!(host.core.remembered() <= 64);
     }
     assert_eq!(dialled, 16);
-    assert!(host.core.peer(name(0)).is_some());
+    assert!(host.peer(name(0)).is_some());
     // The peer that was silent longest is dropped first. Peers that are being dialled are kept.
     assert!(crowded.is_sorted());
     // The number of replies is bounded too.
@@ -633,7 +642,10 @@ fn where_all_are_proven_a_newcomer_is_refused() {
         host.at(seconds(1), Input::Link(LinkFeedback::Linked(name(n))));
     }
     assert_eq!(host.at(seconds(1), announce(3, 1, 1, 1)), []);
-    assert_eq!((host.core.count(), host.core.counters().refused), (2, 1));
+    assert_eq!(
+        (host.core.peers().count(), host.core.counters().refused),
+        (2, 1)
+    );
 }
 
 #[test]
@@ -823,7 +835,7 @@ proptest! {
             }
             // The effects alone show which peers are present.
             prop_assert_eq!(&there, &host.core.peers().map(|peer| peer.fingerprint).collect::<BTreeSet<_>>());
-            prop_assert_eq!(there.len(), host.core.count());
+            prop_assert_eq!(there.len(), host.core.peers().count());
             prop_assert!(host.core.remembered() <= capacity);
             prop_assert!(sent <= announcements, "a reply that nobody asked for");
             for peer in host.core.peers() {

@@ -63,11 +63,6 @@ impl TrustedKeys {
         self.read().len()
     }
 
-    /// Replaces the content of the set with these keys.
-    pub fn replace(&self, keys: impl IntoIterator<Item = Fingerprint>) {
-        *self.write() = keys.into_iter().collect();
-    }
-
     /// Adds a key.
     pub fn insert(&self, key: Fingerprint) {
         self.write().insert(key);

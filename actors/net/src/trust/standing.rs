@@ -126,15 +126,8 @@ impl TrustCore {
     }
 
     fn trusts_me(&self, backwards: &Closure, key: &Fingerprint) -> Option<Vec<Fingerprint>> {
-        let mut chain = backwards.chain(key)?;
-        chain.reverse();
-        Some(
-            chain
-                .into_iter()
-                .skip(1)
-                .chain([self.own_fingerprint])
-                .collect(),
-        )
+        let chain = backwards.chain(key)?.into_iter().rev();
+        Some(chain.skip(1).chain([self.own_fingerprint]).collect())
     }
 }
 

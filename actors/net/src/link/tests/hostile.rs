@@ -361,7 +361,7 @@ async fn a_slow_peer_that_was_linked_before_keeps_its_place_against_many_network
 async fn a_slow_message_gives_a_stranger_no_extra_time() {
     let (a, mut b) = Peer::pair();
     b.settings.timing.stranger = Duration::from_millis(250);
-    b.trusted.replace([]);
+    b.trusted.remove(a.fingerprint);
     let listening = b.listen_with(b.open_tls()).await;
     let mut stream = raw(&a, &listening).await;
     greet(&mut stream).await;

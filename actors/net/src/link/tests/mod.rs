@@ -623,7 +623,7 @@ async fn two_links_of_the_same_two_differ_in_their_exporter() {
 #[actix_rt::test]
 async fn an_untrusted_client_is_refused_with_a_reason() {
     let (mut a, mut b) = Peer::pair();
-    b.trusted.replace([]);
+    b.trusted.remove(a.fingerprint);
     let listening = b.listen().await;
     a.dial(&listening);
     assert_eq!(a.end().await, End::Insecure(TlsFailure::OurKeyUnknown));
@@ -728,7 +728,7 @@ async fn trust_withdrawn_does_not_leave_a_link_with_a_strangers_rights() {
     let link = a.dial(&listening);
     a.established().await;
     b.established().await;
-    b.trusted.replace([]);
+    b.trusted.remove(a.fingerprint);
     link.send(SendMessage("please".to_owned()))
         .await
         .unwrap()
@@ -739,7 +739,7 @@ async fn trust_withdrawn_does_not_leave_a_link_with_a_strangers_rights() {
 #[actix_rt::test]
 async fn a_stranger_may_send_one_message() {
     let (mut a, mut b) = Peer::pair();
-    b.trusted.replace([]);
+    b.trusted.remove(a.fingerprint);
     let listening = b.listen_with(b.open_tls()).await;
     let link = a.dial(&listening);
     a.established().await;
@@ -760,7 +760,7 @@ async fn a_stranger_may_send_one_message() {
 #[actix_rt::test]
 async fn a_strangers_message_is_small() {
     let (mut a, mut b) = Peer::pair();
-    b.trusted.replace([]);
+    b.trusted.remove(a.fingerprint);
     let listening = b.listen_with(b.open_tls()).await;
     let link = a.dial(&listening);
     a.established().await;

@@ -8,9 +8,10 @@
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Read, Seek, Write};
 use std::net::SocketAddr;
-use std::os::unix::fs::{FileTypeExt, MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::{FileTypeExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
+use flotilla_os::files::is_same_file;
 use rustix::fs::OFlags;
 use serde::{Deserialize, Serialize};
 
@@ -177,7 +178,7 @@ impl Home {
             .flatten();
         descriptors
             .filter_map(|entry| fs::metadata(entry.path()).ok())
-            .any(|open| identity(&open) == identity(&named))
+            .any(|open| is_same_file(&open, &named))
     }
 
     /// Returns where this home's daemon listens; `None` if no daemon has published its ports. After a daemon was
@@ -241,14 +242,9 @@ fn read_pid(mut file: &File) -> Option<u32> {
 /// Whether the path still leads to this open file.
 fn same_file(file: &File, path: &Path) -> bool {
     match (file.metadata(), fs::symlink_metadata(path)) {
-        (Ok(open), Ok(named)) => identity(&open) == identity(&named),
+        (Ok(open), Ok(named)) => is_same_file(&open, &named),
         _ => false,
     }
-}
-
-/// Returns the device and inode numbers, which identify a file whatever its name.
-fn identity(meta: &fs::Metadata) -> (u64, u64) {
-    (meta.dev(), meta.ino())
 }
 
 #[cfg(test)]
