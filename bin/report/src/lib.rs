@@ -59,7 +59,7 @@ pub use files::regenerate::Regenerate;
 pub use files::tap::Tap;
 pub use files::v8_logs::{Completion, Flakiness, Schedule, SystemMemory};
 pub use files::wptreport::WptReport;
-pub use files::{ReportError, ReportFile, ReportFiles, is_protected};
+pub use files::{Delivery, ReportError, ReportFile, ReportFiles, is_protected};
 pub use html::from_record::{page_of, run_title, trace_of};
 pub use record::Rerun;
 pub use results::choices::{ProgressStyle, ShowOutput};

@@ -46,7 +46,7 @@ impl Reporter for Commands {
 
 /// Passes what tests print on to this process's own streams, below a heading for each test. Nothing is changed but what
 /// GitHub Actions would obey, and the control sequences of a tree that is not trusted.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct PassOn {
     /// Whether the tests may control the terminal.
     is_trusted: bool,
@@ -61,12 +61,10 @@ pub struct PassOn {
 impl PassOn {
     /// Creates a viewer for the tests of a tree that `is_trusted`, or is not.
     pub fn new(is_trusted: bool) -> Self {
-        let github = is_in_github_actions().then(Default::default);
         Self {
             is_trusted,
-            in_line: AtomicBool::default(),
-            colored: AtomicBool::default(),
-            github,
+            github: is_in_github_actions().then(Default::default),
+            ..Self::default()
         }
     }
 
@@ -128,20 +126,12 @@ pub struct WithoutOutput(pub Box<dyn Reporter>);
 
 impl Reporter for WithoutOutput {
     fn event(&mut self, event: &Event) {
-        let kind = match &event.kind {
-            EventKind::Finished(report) => EventKind::Finished(Box::new(without_output(report))),
-            EventKind::Rerun(report) => EventKind::Rerun(Box::new(without_output(report))),
-            _ => {
-                self.0.event(event);
-                return;
-            }
-        };
-        self.0.event(&Event {
-            at: event.at,
-            elapsed: event.elapsed,
-            stats: event.stats,
-            kind,
-        });
+        let mut event = event.clone();
+        if let EventKind::Finished(report) | EventKind::Rerun(report) = &mut event.kind {
+            report.earlier.iter_mut().for_each(drop_streams);
+            drop_streams(report);
+        }
+        self.0.event(&event);
     }
 
     fn wants_ticks(&self) -> bool {
@@ -151,13 +141,6 @@ impl Reporter for WithoutOutput {
     fn tick(&mut self, status: &RunStatus) {
         self.0.tick(status);
     }
-}
-
-fn without_output(report: &TestReport) -> TestReport {
-    let mut report = report.clone();
-    report.earlier.iter_mut().for_each(drop_streams);
-    drop_streams(&mut report);
-    report
 }
 
 fn drop_streams(report: &mut TestReport) {

@@ -136,9 +136,9 @@ impl Ending {
         let mut last = summary_line(&end.summary);
         // The counts alone would look like those of a run that passed.
         if !conclusion.is_passed()
-            && end.summary.counts.unexpected == 0
+            && counts.unexpected == 0
             && end.summary.stopped.is_none()
-            && end.summary.counts.finished() > 0
+            && counts.finished() > 0
         {
             last = format!("{last}. {}.", conclusion.headline());
         }
@@ -288,17 +288,15 @@ impl Reporter for Ending {
 
 /// Returns sentences that explain the counts or the exit code.
 fn notes(summary: &Summary) -> Vec<String> {
-    let Summary {
-        counts,
-        timeout_fails,
-        stopped,
-        ..
-    } = summary;
+    let counts = &summary.counts;
     let mut notes = Vec::new();
     if counts.flaky_failures > 0 && counts.unexpected == 0 {
         notes.push("Flaky tests count as failures (unless --flaky=pass is given).".to_owned());
     }
-    if *stopped == Some(StopReason::TotalTimeout) && summary.is_partial() && !timeout_fails {
+    if summary.stopped == Some(StopReason::TotalTimeout)
+        && summary.is_partial()
+        && !summary.timeout_fails
+    {
         notes.push(
             "Tests cut off by --total-timeout-sec do not count as failures in V8's trees, or once \
              --until-fail has run every test."
@@ -415,11 +413,13 @@ impl Skips {
     pub fn lines(&self) -> Vec<String> {
         let mut all: Vec<_> = self.by_reason.iter().collect();
         all.sort_by_key(|(_, (count, _))| std::cmp::Reverse(*count));
-        let line = |(reason, (count, first)): &(&String, &(u64, TestName))| match count {
-            1 => format!("  {first}: skipped: {reason}"),
-            many => format!("  {first} and {} more: skipped: {reason}", many - 1),
-        };
-        let mut lines: Vec<String> = all.iter().take(REASONS).map(line).collect();
+        let mut lines = Vec::new();
+        for (reason, (count, first)) in all.iter().take(REASONS) {
+            lines.push(match count {
+                1 => format!("  {first}: skipped: {reason}"),
+                many => format!("  {first} and {} more: skipped: {reason}", many - 1),
+            });
+        }
         if let more @ 1.. = all.len().saturating_sub(REASONS) {
             lines.push(format!("  ... and tests with {more} more reasons"));
         }

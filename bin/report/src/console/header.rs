@@ -31,8 +31,8 @@ impl Header {
 impl Reporter for Header {
     fn event(&mut self, event: &Event) {
         if let EventKind::RunStarted(header) = &event.kind {
-            for line in lines(header, self.quiet, self.is_brief).iter() {
-                self.console.line(line);
+            for line in lines(header, self.quiet, self.is_brief) {
+                self.console.line(&line);
             }
         }
     }
@@ -80,16 +80,11 @@ fn build(build: &BuildHeader, is_brief: bool) -> Vec<String> {
         };
         lines.push(format!("Build found: {}{detected}", dir.display()));
     }
-    let BuildHeader {
-        product,
-        engine,
-        variants,
-        ..
-    } = build;
-    let of = clause(" for ", product.as_ref(), "");
-    let variants = match variants.as_slice() {
+    let engine = &build.engine;
+    let of = clause(" for ", build.product.as_ref(), "");
+    let variants = match build.variants.as_slice() {
         [] => String::new(),
-        [only] if product.is_none() && only == "default" => String::new(),
+        [only] if build.product.is_none() && only == "default" => String::new(),
         variants => format!("; variants: {}", variants.join(", ")),
     };
     lines.push(format!("Running tests{of} with {engine}{variants}"));

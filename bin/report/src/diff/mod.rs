@@ -69,11 +69,9 @@ impl Difference {
             let had_failed =
                 old.flaky.contains(test) || matches!(before, Seen::Verdict(it) if it.is_failure());
             if new.flaky_failures.contains(test) && !had_failed {
-                let test = test.clone();
-                let before = words(&before);
                 difference.newly_failing.push(ChangedTest {
-                    test,
-                    before,
+                    test: test.clone(),
+                    before: words(&before),
                     now: "flaky".into(),
                 });
             } else {
@@ -108,11 +106,6 @@ impl Difference {
     }
 
     fn add(&mut self, test: &NamedTest, before: Seen, now: Seen) {
-        let changed = || ChangedTest {
-            test: test.clone(),
-            before: words(&before),
-            now: words(&now),
-        };
         let had_verdict = matches!(before, Seen::Verdict(_));
         let is_new = matches!(before, Seen::NotRun | Seen::Skipped(_));
         let list = match (&before, &now) {
@@ -147,7 +140,11 @@ impl Difference {
             }
             _ => return,
         };
-        list.push(changed());
+        list.push(ChangedTest {
+            test: test.clone(),
+            before: words(&before),
+            now: words(&now),
+        });
     }
 
     /// The number of tests that still fail, and were and are expected to.
@@ -227,12 +224,7 @@ impl Difference {
         );
         let either = self.not_unexpected_any_more.iter().map(changed);
         section(&mut text, "no longer unexpected", either, MAX_NAMED);
-        section(
-            &mut text,
-            "flaky",
-            self.flaky.iter().map(ToString::to_string),
-            usize::MAX,
-        );
+        section(&mut text, "flaky", self.flaky.iter(), usize::MAX);
         self.add_still_failing(&mut text);
         section(
             &mut text,
@@ -266,6 +258,9 @@ impl Difference {
 
     /// Adds the number of tests that still fail, and names those that fail in another way.
     fn add_still_failing(&self, text: &mut String) {
+        if self.still_failing.is_empty() {
+            return;
+        }
         let expected = match self.still_failing_as_expected() {
             0 => String::new(),
             expected => format!(" ({expected} known)"),
@@ -280,12 +275,11 @@ impl Difference {
         } else {
             "; these fail differently:"
         };
-        if !self.still_failing.is_empty() {
-            line(
-                text,
-                &format!("{} still failing{expected}{tail}", self.still_failing.len()),
-            );
-        }
+
+        line(
+            text,
+            &format!("{} still failing{expected}{tail}", self.still_failing.len()),
+        );
         for one in otherwise {
             line(
                 text,
@@ -297,9 +291,7 @@ impl Difference {
     /// The difference as one JSON object.
     pub fn json(&self) -> String {
         // Cannot fail: strings in lists only.
-        let mut text = serde_json::to_string(self).unwrap_or_default();
-        text.push('\n');
-        text
+        serde_json::to_string(self).unwrap_or_default() + "\n"
     }
 }
 

@@ -230,31 +230,30 @@ impl Results {
             selection,
             ..Self::default()
         };
-        let mut note = |event: &Event| match &event.kind {
-            EventKind::Finished(report) => {
-                if report.flaky() {
-                    results.flaky.insert(test(&report.name));
-                }
-                if report.fails_as_flaky {
-                    results.flaky_failures.insert(test(&report.name));
-                }
-                if let Some(reason) = report.skip_reason() {
-                    results
-                        .skipped
-                        .insert(test(&report.name), reason.to_owned());
-                } else {
-                    results.tests.insert(test(&report.name), report.verdict());
-                }
-                for result in report.subtests().iter().flat_map(|all| &all.results) {
-                    let subtest = test(&report.name).below(result.label());
-                    results.tests.insert(subtest, result.verdict());
-                }
-            }
-            EventKind::RunFinished(end) => results.gaps = end.conclusion().incomplete_because(),
-            _ => {}
-        };
         reader.play(&mut |event| {
-            note(event);
+            match &event.kind {
+                EventKind::Finished(report) => {
+                    if report.flaky() {
+                        results.flaky.insert(test(&report.name));
+                    }
+                    if report.fails_as_flaky {
+                        results.flaky_failures.insert(test(&report.name));
+                    }
+                    if let Some(reason) = report.skip_reason() {
+                        results
+                            .skipped
+                            .insert(test(&report.name), reason.to_owned());
+                    } else {
+                        results.tests.insert(test(&report.name), report.verdict());
+                    }
+                    for result in report.subtests().iter().flat_map(|all| &all.results) {
+                        let subtest = test(&report.name).below(result.label());
+                        results.tests.insert(subtest, result.verdict());
+                    }
+                }
+                EventKind::RunFinished(end) => results.gaps = end.conclusion().incomplete_because(),
+                _ => {}
+            }
             watcher(event);
         })?;
         reader.check_valid()?;
@@ -277,15 +276,11 @@ impl Results {
         } else {
             vec![serde_json::from_slice(bytes)?]
         };
-        if documents.is_empty() {
+        let Some(telling) = documents.iter().map(ResultsFile::telling).min() else {
             return Err(serde_json::Error::custom("the list of runs is empty"));
-        }
+        };
+
         let several = documents.len() > 1;
-        let telling = documents
-            .iter()
-            .map(ResultsFile::telling)
-            .min()
-            .unwrap_or(Telling::Nothing);
         let mut results = Self {
             telling,
             ..Self::default()

@@ -24,7 +24,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The delivery of a run's reports.
 #[derive(Debug, Default)]
-pub(crate) struct Delivery(Mutex<DeliveryState>);
+pub struct Delivery(Mutex<DeliveryState>);
 
 #[derive(Debug, Default)]
 struct DeliveryState {
@@ -80,7 +80,7 @@ impl Delivery {
     }
 
     /// Records that a report was not written, or not as a whole.
-    pub(crate) fn lose(&self, error: &ReportError) {
+    pub fn lose(&self, error: &ReportError) {
         let omission = error.omission();
         let lost = &mut self.state().lost;
         if !lost.contains(&omission) {
@@ -88,7 +88,9 @@ impl Delivery {
         }
     }
 
-    pub(super) fn withhold(&self) {
+    /// Keeps all reports that are written at the run's end from being written. Their files are removed instead, so that those
+    /// of an earlier run are not taken for them.
+    pub fn withhold(&self) {
         self.state().is_withheld = true;
     }
 
@@ -96,7 +98,8 @@ impl Delivery {
         self.state().is_withheld
     }
 
-    pub(super) fn lost(&self) -> Vec<Omission> {
+    /// Returns an omission for each report that is lost so far, in the order of the losses.
+    pub fn lost(&self) -> Vec<Omission> {
         self.state().lost.clone()
     }
 
@@ -105,7 +108,8 @@ impl Delivery {
         self.state().written.push(path.to_owned());
     }
 
-    pub(super) fn written(&self) -> Vec<PathBuf> {
+    /// Returns the paths, without links, of the files that were replaced: reports, lists and expected files.
+    pub fn written(&self) -> Vec<PathBuf> {
         self.state().written.clone()
     }
 
@@ -134,12 +138,12 @@ impl Delivery {
     }
 
     /// Sends one report to a device. Returns false if none was held.
-    pub(super) fn send_to_device(&self) -> bool {
+    pub fn send_to_device(&self) -> bool {
         self.send_at_once(|sink| matches!(sink, Sink::Device(_)))
     }
 
     /// Sends one report to a standard stream. Returns false if none was held.
-    pub(super) fn send_to_stream(&self) -> bool {
+    pub fn send_to_stream(&self) -> bool {
         self.send_at_once(|sink| matches!(sink, Sink::Stream(_)))
     }
 
@@ -156,8 +160,8 @@ impl Delivery {
     }
 
     /// Sends the reports for pipes until `interrupted` ends. They are sent all at a time, because one reader may read
-    /// them in any order.
-    pub(super) async fn send_to_pipes(&self, interrupted: impl Future<Output = ()>) {
+    /// them in any order. Must be called in a tokio runtime.
+    pub async fn send_to_pipes(&self, interrupted: impl Future<Output = ()>) {
         let mut sending = Vec::new();
         while let Some(report) = self.take(|sink| matches!(sink, Sink::Pipe(_))) {
             let path = report.outlet.path.clone();

@@ -48,10 +48,11 @@ pub struct Expectations {
     skipped_by_list: Cell<u64>,
     /// The full names of the tests that could not run.
     unrun: BTreeSet<String>,
-    /// Whether later files of `--expectations` override the list.
-    is_overridden: bool,
-    /// Whether the list gets lines for the failures that only imported lists expect.
-    takes_over: bool,
+    /// Whether later files of `--expectations` override the list, so that nothing can be promised of the next run.
+    pub is_overridden: bool,
+    /// Whether an updated list gets lines for the failures that only imported lists expect, so that it can replace
+    /// those.
+    pub takes_over: bool,
     /// The number of tests that have got such lines.
     taken_over: Cell<usize>,
     /// Whether a new list keeps an old line that is also about tests of this run.
@@ -129,29 +130,14 @@ impl Expectations {
         }
     }
 
-    /// Sets whether later files of `--expectations` override the list, so that nothing can be promised of the next run.
-    #[must_use]
-    pub fn overridden(self, is_overridden: bool) -> Self {
-        Self {
-            is_overridden,
-            ..self
-        }
-    }
-
-    /// Sets whether an updated list gets lines for the failures that only imported lists expect, so that it can replace
-    /// those.
-    #[must_use]
-    pub fn taking_over(self, takes_over: bool) -> Self {
-        Self { takes_over, ..self }
-    }
-
     fn add(&mut self, report: &TestReport) {
+        let key = key_of(&report.name);
         let has_result = report.output.is_some() && !has_lost_subtests(report);
         if !has_result {
-            self.unrun.insert(key_of(&report.name));
+            self.unrun.insert(key.clone());
         }
         if report.outcome == Outcome::Skip || !has_result {
-            self.skipped.insert(key_of(&report.name));
+            self.skipped.insert(key);
             return;
         }
         let strict = report
@@ -165,7 +151,7 @@ impl Expectations {
         };
         let ended = self
             .tests
-            .entry(key_of(&report.name))
+            .entry(key.clone())
             .or_default()
             .entry(part)
             .or_default();
@@ -182,7 +168,7 @@ impl Expectations {
             return;
         }
         // The line of a file with subtests says only how its process ends.
-        let variants = self.subtests.entry(key_of(&report.name)).or_default();
+        let variants = self.subtests.entry(key).or_default();
         let subtests = variants.entry(report.name.variant.clone()).or_default();
         for attempt in attempts {
             subtests.add(attempt);
@@ -380,7 +366,6 @@ impl Expectations {
             let listed = found.get(name).cloned().unwrap_or_default();
             let mut parts = parts.clone();
             added.extend(self.take_over(&listed, &mut parts));
-            let parts = &parts;
             let mut new = Vec::new();
             for (part, ended) in parts.iter().filter(|(_, ended)| ended.is_unexpected) {
                 let covering: Vec<&ListedEntry> = listed
@@ -400,7 +385,7 @@ impl Expectations {
                     .iter()
                     .find(|entry| entry.names_test && entry.names_variant);
                 let only = match covering[..] {
-                    [entry] if entry.names_test && all_ended(parts, &entry.parts, ended) => {
+                    [entry] if entry.names_test && all_ended(&parts, &entry.parts, ended) => {
                         Some(entry)
                     }
                     _ => None,
@@ -425,7 +410,7 @@ impl Expectations {
             // gets a line at the end of the list, where it overrides the earlier ones.
             match new[..] {
                 [(_, first), ..]
-                    if listed.entries.is_empty() && all_ended(parts, &listed.parts, first) =>
+                    if listed.entries.is_empty() && all_ended(&parts, &listed.parts, first) =>
                 {
                     added.push(format!("{name} {}", first.words()));
                 }
@@ -438,12 +423,12 @@ impl Expectations {
             }
         }
         lines.extend(added.into_iter().map(String::into_bytes));
-        let lines = self.with_subtests_updated(lines);
-        lines
-            .iter()
-            .flat_map(|line| [line.as_slice(), b"\n"])
-            .collect::<Vec<_>>()
-            .concat()
+        let mut text = Vec::new();
+        for line in self.with_subtests_updated(lines) {
+            text.extend(line);
+            text.push(b'\n');
+        }
+        text
     }
 
     /// Returns the lines for those parts of a test whose outcomes only an imported list decides, if the list takes those

@@ -1,12 +1,15 @@
 //! GitHub Actions: failures as annotations, and a summary of the run on the job's page.
 
+use std::fs::File;
+use std::io::Write;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use flotilla_judge::own_line;
 use flotilla_messages::{Event, EventKind, ExitCode, Reporter, RunEnd, SourceLine, TestReport};
 use flotilla_os::PathExt;
 
-use crate::files::{AddedReport, ReportFiles};
+use crate::files::{Delivery, ReportFiles};
 use crate::results::context::Context;
 use crate::results::failed_tests::FailedTests;
 use crate::results::failure;
@@ -35,8 +38,8 @@ pub struct GithubStep {
 pub struct Github {
     console: Console,
     context: Context,
-    workspace: Option<PathBuf>,
-    summary: Option<AddedReport>,
+    step: GithubStep,
+    delivery: Arc<Delivery>,
     failed: FailedTests,
     /// The annotations of the first failures.
     annotations: Vec<String>,
@@ -45,14 +48,11 @@ pub struct Github {
 impl Github {
     /// Creates a reporter that prints annotations on `console`. The summary counts as one of the run's reports in `files`.
     pub fn new(console: Console, context: Context, step: GithubStep, files: &ReportFiles) -> Self {
-        let GithubStep { summary, workspace } = step;
-        let summary = summary.map(|path| files.added_to(&path));
-
         Self {
             console,
             context,
-            workspace,
-            summary,
+            step,
+            delivery: Arc::clone(&files.delivery),
             failed: FailedTests::default(),
             annotations: Vec::new(),
         }
@@ -78,7 +78,7 @@ impl Github {
     /// Returns a path relative to the workspace, if it lies there. The root has all links followed, which GitHub's
     /// variable may not have.
     fn in_workspace(&self, path: PathBuf) -> PathBuf {
-        let Some(workspace) = &self.workspace else {
+        let Some(workspace) = &self.step.workspace else {
             return path;
         };
         let followed = workspace.real_path().unwrap_or_else(|_| workspace.clone());
@@ -119,9 +119,14 @@ impl Github {
         for annotation in &self.annotations {
             self.console.command(annotation);
         }
-        let Some(file) = &self.summary else { return };
-        if let Err(error) = file.write(markdown(end, &self.failed, self.context.shard).as_bytes()) {
-            notice!("runner: {error}");
+        let Some(path) = &self.step.summary else {
+            return;
+        };
+        let text = markdown(end, &self.failed, self.context.shard);
+        // Other commands of the step write to this file too, so the summary is appended.
+        let opened = File::options().append(true).create(true).open(path);
+        if let Err(error) = opened.and_then(|mut file| file.write_all(text.as_bytes())) {
+            self.delivery.fail(path, error);
         }
     }
 }

@@ -5,7 +5,6 @@
 //! leave out.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::Arc;
 
 use flotilla_messages::{
@@ -16,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::ReportFile;
 use crate::results::context::Context;
-use crate::results::slowest::Top;
+use crate::results::slowest::{Top, memory};
 use crate::text::format::clause;
 
 /// Number of the largest runs that are kept (V8 13.8 indicators.py: TRACK_N_HEAVY_TESTS).
@@ -190,24 +189,14 @@ struct SkippedBy {
 }
 
 impl SkippedBy {
-    fn new(
-        Skip {
-            rule,
-            condition,
-            place,
-            reason,
-            ..
-        }: Skip,
-        tests: TestNames,
-    ) -> Self {
-        let (file, line) = place.unzip();
-        let file = file.map(|file| Path::display(&file).to_string());
+    fn new(skip: Skip, tests: TestNames) -> Self {
+        let (file, line) = skip.place.unzip();
         Self {
-            rule,
-            condition,
-            file,
+            rule: skip.rule,
+            condition: skip.condition,
+            file: file.map(|file| file.display().to_string()),
             line,
-            reason,
+            reason: skip.reason,
             tests,
         }
     }
@@ -293,10 +282,7 @@ impl Json {
             not_run,
             infrastructure_errors: unfinished.collect(),
         };
-        match serde_json::to_vec(&document) {
-            Ok(bytes) => self.file.write_or_warn(&bytes),
-            Err(error) => self.file.give_up(&error),
-        }
+        self.file.write_json(&document);
     }
 }
 
@@ -320,11 +306,9 @@ impl Reporter for Json {
                 }
                 self.subtests.extend(SubtestVerdicts::new(report));
                 if let Some(processes) = report.leftovers() {
-                    let name = report.name.path();
-                    let variant = report.name.variation();
                     self.leaks.push(Leak {
-                        name,
-                        variant,
+                        name: report.name.path(),
+                        variant: report.name.variation(),
                         processes,
                     });
                 }
@@ -496,21 +480,11 @@ impl Record {
             .map(|word| word.to_string_lossy().into_owned())
             .collect();
         let program = case.map_or(0, |case| argv.len() - case.args.len());
-        let memory = report
-            .output
-            .as_ref()
-            .map(|output| output.memory)
-            .unwrap_or_default();
+        let memory = memory(report);
         let (shard_id, shard_count) = context.shard;
         Self {
             expected: case
-                .map(|case| {
-                    case.expectation
-                        .outcomes
-                        .iter()
-                        .map(|outcome| outcome.as_str())
-                        .collect()
-                })
+                .map(|case| case.expectation.words())
                 .unwrap_or_default(),
             flags: words[program..].to_vec(),
             framework_name: context.framework,
@@ -585,19 +559,16 @@ impl TestNames {
 
     /// Returns the variation and the full name of each test, in no particular order.
     pub fn tests(&self) -> impl Iterator<Item = (&str, String)> {
-        self.0.iter().flat_map(|(variation, directories)| {
-            directories.iter().flat_map(move |(directory, names)| {
-                let path = move |last: &String| {
-                    let path = if directory.is_empty() {
-                        last.clone()
-                    } else {
-                        format!("{directory}/{last}")
-                    };
-                    (variation.as_str(), path)
-                };
-                names.iter().map(path)
-            })
-        })
+        let mut tests = Vec::new();
+        for (variation, directories) in &self.0 {
+            for (directory, names) in directories {
+                let slash = if directory.is_empty() { "" } else { "/" };
+                for last in names {
+                    tests.push((variation.as_str(), format!("{directory}{slash}{last}")));
+                }
+            }
+        }
+        tests.into_iter()
     }
 }
 

@@ -25,7 +25,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use flotilla_messages::{Omission, RunEnd, System};
+use flotilla_messages::{RunEnd, System};
 use flotilla_os::files::{
     check_not_locked, is_device, is_held_in_place, is_pipe, make_private, mark_as_being_written,
 };
@@ -33,31 +33,30 @@ use flotilla_os::stdio::{names_stream, open_pipe_if_read, standard_stream, wait_
 use flotilla_os::{Access, Destination, PathExt, ReadRoot};
 use flotilla_suites::{default_test_root, has_suite, is_google_test, suite_of_file};
 
-use self::delivery::{Delivery, Outlet, STALL_TIMEOUT, Sink, no_reader, open_pipe};
+pub use self::delivery::Delivery;
+use self::delivery::{Outlet, STALL_TIMEOUT, Sink, no_reader, open_pipe};
 pub use self::error::ReportError;
 use crate::text::format::counted;
 use crate::text::printable::on_one_line;
 
 /// The files of all reports of a run: each has its own, and the run's conclusion depends on whether all were written.
-#[derive(Debug)]
-#[cfg_attr(test, derive(Default))]
+#[derive(Debug, Default)]
 pub struct ReportFiles {
     /// The path of each report, as it was named and with all links followed.
     taken: Vec<(PathBuf, PathBuf)>,
     root: ReadRoot,
     /// The files that the run reads, with all links followed.
     inputs: Vec<PathBuf>,
-    delivery: Arc<Delivery>,
+    /// Sends the reports that are not files, and tracks which reports were written or lost.
+    pub delivery: Arc<Delivery>,
 }
 
 impl ReportFiles {
     /// Returns the files of a run in the tree at `root`, whose links [do not redirect them](ReadRoot::destination).
     pub fn for_tree(root: &ReadRoot) -> Self {
         Self {
-            taken: Vec::new(),
             root: root.clone(),
-            inputs: Vec::new(),
-            delivery: Arc::default(),
+            ..Self::default()
         }
     }
 
@@ -138,15 +137,25 @@ impl ReportFiles {
     /// # Errors
     /// As for [`Self::file`].
     pub fn log(&mut self, path: &Path, append: bool) -> Result<ReportLog, ReportError> {
-        self.log_with(path, append, &Access::Usual)
+        let file = self.open_log(path, append, &Access::Usual)?;
+        Ok(self.report_log(path, file))
     }
 
-    fn log_with(
+    fn report_log(&self, path: &Path, file: File) -> ReportLog {
+        ReportLog {
+            path: path.to_owned(),
+            file,
+            stalled: false,
+            delivery: Arc::clone(&self.delivery),
+        }
+    }
+
+    fn open_log(
         &mut self,
         path: &Path,
         append: bool,
         access: &Access,
-    ) -> Result<ReportLog, ReportError> {
+    ) -> Result<File, ReportError> {
         self.refuse_own_file(path)?;
         let destination = self.take(path)?;
         let open = || match (standard_stream(path)?, special_kind(path, &destination)) {
@@ -155,13 +164,7 @@ impl ReportFiles {
             (None, Some(_)) => open_device(path),
             (None, None) => destination.open_log(append, access),
         };
-        let file = open().map_err(|source| ReportError::new(path, source))?;
-        Ok(ReportLog {
-            path: path.to_owned(),
-            file,
-            stalled: false,
-            delivery: Arc::clone(&self.delivery),
-        })
+        open().map_err(|source| ReportError::new(path, source))
     }
 
     /// As [`Self::log`], for a file that stays open in `opened` for later runs, unless one is there already. It is
@@ -180,7 +183,7 @@ impl ReportFiles {
                 file
             }
             None => {
-                let file = opened.insert(self.log_with(path, false, &Access::Private)?.file);
+                let file = opened.insert(self.open_log(path, false, &Access::Private)?);
                 if file.metadata().is_ok_and(|file| file.is_file()) {
                     if let Err(error) = mark_as_being_written(file) {
                         log::debug!("cannot lock {}: {error}", path.display());
@@ -198,25 +201,7 @@ impl ReportFiles {
         let file = file
             .try_clone()
             .map_err(|source| ReportError::new(path, source))?;
-        Ok(ReportLog {
-            path: path.to_owned(),
-            file,
-            stalled: false,
-            delivery: self.delivery(),
-        })
-    }
-
-    /// Returns a file to which a report is added at the run's end. It is not checked before.
-    pub fn added_to(&self, path: &Path) -> AddedReport {
-        AddedReport {
-            path: path.to_owned(),
-            delivery: Arc::clone(&self.delivery),
-        }
-    }
-
-    /// Returns the delivery of these reports, for files that are written besides them.
-    pub(crate) fn delivery(&self) -> Arc<Delivery> {
-        Arc::clone(&self.delivery)
+        Ok(self.report_log(path, file))
     }
 
     /// Returns the paths of the reports.
@@ -231,49 +216,12 @@ impl ReportFiles {
             .all(|(path, _)| matches!(standard_stream(path), Ok(Some(_))))
     }
 
-    /// Returns the paths, without links, of the files that were replaced: reports, lists and expected files.
-    pub fn written(&self) -> Vec<PathBuf> {
-        self.delivery.written()
-    }
-
-    /// Keeps all reports that are written at the run's end from being written. Their files are removed instead, so that those
-    /// of an earlier run are not taken for them.
-    pub fn withhold(&self) {
-        self.delivery.withhold();
-    }
-
-    /// Records that a report is lost, for a reason that its file cannot know.
-    pub fn lose(&self, error: &ReportError) {
-        self.delivery.lose(error);
-    }
-
-    /// Returns an omission for each report that is lost so far, in the order of the losses.
-    pub fn lost(&self) -> Vec<Omission> {
-        self.delivery.lost()
-    }
-
-    /// Sends one of the reports that go to devices. Returns false if none is left.
-    pub fn send_to_device(&self) -> bool {
-        self.delivery.send_to_device()
-    }
-
-    /// Sends the reports that go to pipes, and waits until they are read or `interrupted` ends. Must be called in a tokio
-    /// runtime.
-    pub async fn send_to_pipes(&self, interrupted: impl Future<Output = ()>) {
-        self.delivery.send_to_pipes(interrupted).await;
-    }
-
-    /// Sends one of the reports that go to standard output or standard error. Returns false if none is left.
-    pub fn send_to_stream(&self) -> bool {
-        self.delivery.send_to_stream()
-    }
-
     /// Sends all reports that are not files, for a command without a conclusion. Returns whether all reports were
     /// written. Must be called in a tokio runtime.
     pub async fn finish(&self, interrupted: impl Future<Output = ()>) -> bool {
-        while self.send_to_device() || self.send_to_stream() {}
-        self.send_to_pipes(interrupted).await;
-        self.lost().is_empty()
+        while self.delivery.send_to_device() || self.delivery.send_to_stream() {}
+        self.delivery.send_to_pipes(interrupted).await;
+        self.delivery.lost().is_empty()
     }
 
     fn take(&mut self, path: &Path) -> Result<Destination, ReportError> {
@@ -318,27 +266,6 @@ fn outlook(end: &RunEnd, unmended: u64) -> String {
         )
     } else {
         "would pass".into()
-    }
-}
-
-/// A file to which a report is added at the run's end, after what others have written there.
-#[derive(Debug)]
-pub struct AddedReport {
-    path: PathBuf,
-    delivery: Arc<Delivery>,
-}
-
-impl AddedReport {
-    /// Adds the report. Creates the file if it is missing.
-    ///
-    /// # Errors
-    /// [`ReportError`] with the system's error.
-    pub fn write(&self, bytes: &[u8]) -> Result<(), ReportError> {
-        let opened = File::options().append(true).create(true).open(&self.path);
-        opened
-            .and_then(|mut file| file.write_all(bytes))
-            .map_err(|source| ReportError::new(&self.path, source))
-            .inspect_err(|error| self.delivery.lose(error))
     }
 }
 
@@ -502,6 +429,14 @@ impl ReportFile {
     /// [`ReportError`] with the system's error.
     pub fn write_private(&self, bytes: &[u8]) -> Result<(), ReportError> {
         self.write_with(bytes, Access::Private)
+    }
+
+    /// Writes `document` as JSON, and prints a warning if that fails.
+    fn write_json(&self, document: &impl serde::Serialize) {
+        match serde_json::to_vec(document) {
+            Ok(bytes) => self.write_or_warn(&bytes),
+            Err(error) => self.give_up(&error),
+        }
     }
 
     /// Tells the user why the report cannot be made, and counts it as lost.

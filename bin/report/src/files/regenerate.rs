@@ -20,7 +20,7 @@ use flotilla_os::files::FileStamp;
 use flotilla_os::{Access, Destination, PathExt, ReadRoot, WriteRoot};
 
 use super::delivery::Delivery;
-use super::{ReportError, ReportFiles, is_protected, outlook};
+use super::{ReportFiles, is_protected, outlook};
 use crate::results::context::Context;
 use crate::text::format::counted;
 use crate::text::stream::Console;
@@ -39,7 +39,7 @@ pub struct Regenerate {
     /// One line per file that will not be written, with the reason.
     left: Vec<String>,
     /// The files that could not be read, and cannot be written either.
-    refused: BTreeMap<PathBuf, ReportError>,
+    refused: BTreeMap<PathBuf, io::Error>,
     /// The number of unexpected outcomes that the new content of each file would mend.
     mended: BTreeMap<PathBuf, u64>,
     /// When the run began.
@@ -82,12 +82,11 @@ impl Regenerate {
         test_root: Option<PathBuf>,
         files: &ReportFiles,
     ) -> Self {
-        let delivery = files.delivery();
         Self {
             console,
             context,
             test_root,
-            delivery,
+            delivery: Arc::clone(&files.delivery),
             files: BTreeMap::new(),
             names: BTreeMap::new(),
             left: Vec::new(),
@@ -211,17 +210,12 @@ impl Regenerate {
             || content != *self.replaced.get(path).unwrap_or(&Vec::new())
     }
 
-    fn refuse(&self, error: &ReportError) {
-        self.delivery.lose(error);
-        notice!("runner: {error}");
-    }
-
     fn write(&mut self, end: &RunEnd) {
         for line in std::mem::take(&mut self.left) {
             self.console.line(&line);
         }
-        for error in std::mem::take(&mut self.refused).into_values() {
-            self.refuse(&error);
+        for (path, error) in std::mem::take(&mut self.refused) {
+            self.delivery.fail(&path, error);
         }
         let mut changed = 0;
         let counts = &end.summary.counts;
@@ -246,7 +240,7 @@ impl Regenerate {
                         unmended.saturating_sub(self.mended.remove(&path).unwrap_or_default());
                     self.console.line(&format!("{verb} {shown}"));
                 }
-                Err(error) => self.refuse(&error),
+                Err(error) => self.delivery.fail(&path, error),
             }
         }
         if changed == 0 {
@@ -411,21 +405,13 @@ fn node_template(rules: &NodeTemplate, text: &str, old: &[u8], root: &Path) -> S
 /// Returns the lines of the output that are compared.
 fn lines(output: &Output) -> String {
     let stdout = output.stdout.text();
-    let separators: Vec<usize> = stdout
-        .lines()
-        .enumerate()
-        .filter(|(_, line)| line.starts_with("=="))
-        .map(|(at, _)| at)
-        .collect();
-    let of_block = match separators[..] {
-        [first, second, ..] => first + 1..second,
-        _ => 0..usize::MAX,
+    let all: Vec<&str> = stdout.lines().collect();
+    let blocks: Vec<_> = all.split(|line| line.starts_with("==")).collect();
+    let kept = match blocks[..] {
+        [_, first, _, ..] => first,
+        _ => &all,
     };
-    let kept = stdout
-        .lines()
-        .enumerate()
-        .filter(|(at, _)| of_block.contains(at));
-    kept.map(|(_, line)| format!("{line}\n")).collect()
+    kept.iter().map(|line| format!("{line}\n")).collect()
 }
 
 /// Adds a newline to the last line if it has none.
@@ -439,38 +425,27 @@ fn ended(mut text: String) -> String {
 /// Writes a file as a whole, with the permissions that it has. Creates it, and its directory, if it is missing.
 ///
 /// # Errors
-/// [`ReportError`] if the file is read-only, also for a user who could write it anyway, if it is outside the tree at
+/// Fails if the file is read-only, also for a user who could write it anyway, if it is outside the tree at
 /// `root` or [protected](is_protected), or if the system refuses.
-fn write_expected(root: &Path, path: &Path, bytes: &[u8]) -> Result<(), ReportError> {
+fn write_expected(root: &Path, path: &Path, bytes: &[u8]) -> io::Result<()> {
     check_expected(root, path)?;
-    let create = || match path
-        .parent()
-        .filter(|dir| !dir.is_dir())
-        .map(|dir| dir.strip_prefix(root))
+    if let Some(dir) = path.parent()
+        && !dir.is_dir()
+        && let Ok(inside) = dir.strip_prefix(root)
     {
-        Some(Ok(dir)) => WriteRoot::open(root)?.create_dirs(dir),
-        _ => Ok(()),
-    };
-    create().map_err(|source| ReportError::new(path, source))?;
+        WriteRoot::open(root)?.create_dirs(inside)?;
+    }
+
     let (target, permissions) = check_expected(root, path)?;
     let access = permissions.map_or(Access::Usual, Access::Like);
-    target
-        .replace(bytes, access)
-        .map_err(|source| ReportError::new(path, source))
+    target.replace(bytes, access)
 }
 
 /// Checks whether a file may be written. Returns the path behind all links, and the permissions that the file has.
 ///
 /// # Errors
 /// As for [`write_expected`], as far as it is known before.
-fn check_expected(
-    root: &Path,
-    path: &Path,
-) -> Result<(Destination, Option<Permissions>), ReportError> {
-    try_check(root, path).map_err(|source| ReportError::new(path, source))
-}
-
-fn try_check(root: &Path, path: &Path) -> io::Result<(Destination, Option<Permissions>)> {
+fn check_expected(root: &Path, path: &Path) -> io::Result<(Destination, Option<Permissions>)> {
     // Several tests may share one file through links. Where they lead is checked, and then no link is followed again.
     let destination = ReadRoot::default().destination(path);
     let target = destination.path();
@@ -729,7 +704,7 @@ mod tests {
         let refused = write_expected(dir.path(), &path, b"2")
             .unwrap_err()
             .to_string();
-        assert!(refused.ends_with("a.out: it is read-only"), "{refused}");
+        assert_eq!(refused, "it is read-only");
         assert_eq!(fs::read(&path).unwrap(), b"1");
     }
 }

@@ -19,7 +19,6 @@ use flotilla_os::machine;
 use serde::Serialize;
 
 use super::{LineLog, ReportFile, ReportLog};
-use crate::results::failure;
 use crate::text::format::clause;
 use crate::text::printable::on_one_line;
 
@@ -100,13 +99,6 @@ impl Reporter for Schedule {
 /// 1970. `None` if no process ran. A peer's clock is not used: a test on a peer ended when its result arrived.
 fn schedule_line(report: &TestReport, now: SystemTime) -> Option<String> {
     let output = report.output.as_ref()?;
-    // No finer than in the event log.
-    let since_1970 = |time: SystemTime| {
-        let since = time
-            .duration_since(SystemTime::UNIX_EPOCH)
-            .unwrap_or_default();
-        Duration::new(since.as_secs(), since.subsec_micros() * 1000)
-    };
     let start = output.started.map_or_else(
         || since_1970(now).saturating_sub(output.duration),
         since_1970,
@@ -129,15 +121,18 @@ fn seconds(since: Duration) -> String {
     format!("{}.{:06}", since.as_secs(), since.subsec_micros())
 }
 
+/// Returns the Unix time in whole microseconds, no finer than in the event log.
+fn since_1970(time: SystemTime) -> Duration {
+    let since = time
+        .duration_since(SystemTime::UNIX_EPOCH)
+        .unwrap_or_default();
+    Duration::new(since.as_secs(), since.subsec_micros() * 1000)
+}
+
 /// A reporter that collects and writes the results.
 pub struct Flakiness {
     file: ReportFile,
-    /// When the run started.
-    begun: SystemTime,
-    tests: BTreeMap<String, Test>,
-    /// Number of tests by the outcome that counts.
-    summary: BTreeMap<&'static str, u64>,
-    interrupted: bool,
+    document: FlakinessJson,
 }
 
 #[derive(Serialize)]
@@ -155,13 +150,15 @@ struct Test {
     is_flaky: bool,
 }
 
-#[derive(Serialize)]
-struct FlakinessJson<'a> {
+#[derive(Default, Serialize)]
+struct FlakinessJson {
     interrupted: bool,
-    num_failures_by_type: &'a BTreeMap<&'static str, u64>,
+    /// Number of tests by the outcome that counts.
+    num_failures_by_type: BTreeMap<&'static str, u64>,
     path_delimiter: char,
+    /// When the run started.
     seconds_since_epoch: f64,
-    tests: &'a BTreeMap<String, Test>,
+    tests: BTreeMap<String, Test>,
     version: u32,
 }
 
@@ -174,14 +171,13 @@ impl Flakiness {
             Outcome::Crash,
             Outcome::Timeout,
         ];
-        let summary = outcomes.map(|outcome| (outcome.as_str(), 0)).into();
-        Self {
-            file,
-            begun: SystemTime::UNIX_EPOCH,
-            tests: BTreeMap::new(),
-            summary,
-            interrupted: false,
-        }
+        let document = FlakinessJson {
+            num_failures_by_type: outcomes.map(|outcome| (outcome.as_str(), 0)).into(),
+            path_delimiter: '/',
+            version: 3,
+            ..FlakinessJson::default()
+        };
+        Self { file, document }
     }
 
     fn note(&mut self, report: &TestReport) {
@@ -189,11 +185,15 @@ impl Flakiness {
             .attempts()
             .map(|attempt| attempt.outcome.as_str())
             .collect();
-        *self.summary.entry(report.outcome.as_str()).or_default() += 1;
+        *self
+            .document
+            .num_failures_by_type
+            .entry(report.outcome.as_str())
+            .or_default() += 1;
         let test = Test {
             actual: outcomes.join(" "),
             expected: match &report.case {
-                Some(case) => failure::names(&case.expectation.outcomes).replace(" or ", " "),
+                Some(case) => case.expectation.words().join(" "),
                 None => Outcome::Pass.as_str().to_owned(),
             },
             times: report
@@ -203,7 +203,7 @@ impl Flakiness {
             is_unexpected: report.counts_as_failure(),
             is_flaky: report.flaky(),
         };
-        self.tests.insert(
+        self.document.tests.insert(
             format!(
                 "{} {}",
                 report.name.path(),
@@ -212,37 +212,19 @@ impl Flakiness {
             test,
         );
     }
-
-    fn write(&self) {
-        let begun = self
-            .begun
-            .duration_since(SystemTime::UNIX_EPOCH)
-            .unwrap_or_default();
-        let document = FlakinessJson {
-            interrupted: self.interrupted,
-            num_failures_by_type: &self.summary,
-            path_delimiter: '/',
-            // No finer than in the event log.
-            seconds_since_epoch: begun.as_micros() as f64 / 1e6,
-            tests: &self.tests,
-            version: 3,
-        };
-        match serde_json::to_vec(&document) {
-            Ok(bytes) => self.file.write_or_warn(&bytes),
-            Err(error) => self.file.give_up(&error),
-        }
-    }
 }
 
 impl Reporter for Flakiness {
     fn event(&mut self, event: &Event) {
         match &event.kind {
-            EventKind::RunStarted(_) => self.begun = event.at,
+            EventKind::RunStarted(_) => {
+                self.document.seconds_since_epoch = since_1970(event.at).as_micros() as f64 / 1e6;
+            }
             EventKind::Finished(report) => self.note(report),
             EventKind::RunFinished(end) => {
                 // The format's word for results that are incomplete, whatever the reason.
-                self.interrupted = !end.conclusion().gaps.is_empty();
-                self.write();
+                self.document.interrupted = !end.conclusion().gaps.is_empty();
+                self.file.write_json(&self.document);
             }
             _ => {}
         }
@@ -275,12 +257,7 @@ impl SystemMemory {
         machine::memory_in_use()?;
         let (going, over) = mpsc::channel();
         let log = move || {
-            let wait = || {
-                !matches!(
-                    over.recv_timeout(SAMPLE_INTERVAL),
-                    Err(RecvTimeoutError::Disconnected)
-                )
-            };
+            let wait = || over.recv_timeout(SAMPLE_INTERVAL) != Err(RecvTimeoutError::Disconnected);
             if let Err(error) = log_memory(file, wait) {
                 notice!(
                     "runner: cannot write the file of --log-system-memory: {error}; the run continues"

@@ -100,9 +100,7 @@ impl Reporter for WptReport {
                     "run_info": {"product": self.product, "incomplete": end.conclusion().incomplete_because()},
                     "results": Vec::from_iter(self.results.values()),
                 });
-                if let Err(error) = self.file.write(format!("{document}\n").as_bytes()) {
-                    notice!("runner: {error}");
-                }
+                self.file.write_or_warn(format!("{document}\n").as_bytes());
             }
             _ => {}
         }

@@ -3,16 +3,16 @@
 use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
 
-use flotilla_messages::{Reporter, shell_words};
+use flotilla_messages::Reporter;
 
-use super::{AboutRun, HtmlReport, PageChange, PageChanges};
+use super::{AboutRun, HtmlReport, PageChanges};
 use crate::console::matrix::Matrix;
 use crate::diff::{ChangedTest, Difference, NamedTest, Results, Seen};
 use crate::files::conformance::Scorer;
 use crate::html::timeline::{Timeline, trace};
 use crate::record::{RecordError, RecordStore, RunReader, RunRef, RunState, os_string};
 use crate::results::context::Context;
-use crate::text::format::{clause, time};
+use crate::text::format::{clause, command_line, time};
 
 /// The number of earlier runs that are read to tell since when tests fail.
 const MAX_EARLIER_RUNS: usize = 10;
@@ -101,11 +101,11 @@ fn warn_if_unfinished(reader: &RunReader) {
 
 fn facts(reader: &RunReader) -> Vec<(&'static str, String)> {
     let info = reader.info();
-    let command = shell_words::words(info.argv.iter().map(|word| os_string(word)));
+    let command = command_line(info.argv.iter().map(|word| os_string(word)));
     let parts = format!("{} runs; what follows is about the first", info.merged);
     let merged = (info.merged > 1).then_some(("Merged", parts));
     let own = [
-        ("Command", String::from_utf8_lossy(&command).into_owned()),
+        ("Command", command),
         ("Tree", info.root.clone()),
         ("Commit", info.commit.clone().unwrap_or_default()),
         ("Machine", info.machine.clone()),
@@ -218,33 +218,23 @@ fn changes(mut earlier: RunReader, results: &Results) -> Result<PageChanges, Rec
     difference
         .still_failing
         .retain(|failing| failing.before != failing.now);
-    let change = |test: NamedTest, before| PageChange {
-        path: test.name,
-        variation: test.variant,
-        before,
-    };
-    let changed = |tests: Vec<ChangedTest>| {
-        tests
-            .into_iter()
-            .map(|changed| change(changed.test, changed.before))
-            .collect()
-    };
     let named = |tests: Vec<NamedTest>| {
         tests
             .into_iter()
-            .map(|test| change(test, String::new()))
+            .map(|test| ChangedTest {
+                test,
+                before: String::new(),
+                now: String::new(),
+            })
             .collect()
     };
     let lists = vec![
-        ("newly failing", changed(difference.newly_failing)),
-        ("newly passing", changed(difference.newly_passing)),
-        (
-            "no longer expected",
-            changed(difference.not_expected_any_more),
-        ),
-        ("now expected", changed(difference.expected_now)),
-        ("failing differently", changed(difference.still_failing)),
-        ("now skipped", changed(difference.skipped_now)),
+        ("newly failing", difference.newly_failing),
+        ("newly passing", difference.newly_passing),
+        ("no longer expected", difference.not_expected_any_more),
+        ("now expected", difference.expected_now),
+        ("failing differently", difference.still_failing),
+        ("now skipped", difference.skipped_now),
         ("no longer run", named(difference.not_run_any_more)),
         ("new", named(difference.new_tests)),
     ];

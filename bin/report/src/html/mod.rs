@@ -25,6 +25,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use crate::console::matrix::{Cell, Matrix};
+use crate::diff::ChangedTest;
 use crate::files::conformance::{Score, Scorer, Scores, directories, editions, features};
 use crate::html::timeline::{Span, Timeline, Track, TrackMark};
 use crate::record::RunState;
@@ -185,11 +186,9 @@ impl HtmlReport {
         } else {
             report.verdict().as_str()
         };
-        let id = Some(report.test);
-        let name = report.name.clone();
         self.tests.push(PageTest {
-            id,
-            name,
+            id: Some(report.test),
+            name: report.name.clone(),
             category: category(report),
             verdict,
             message,
@@ -284,13 +283,12 @@ fn add_others(tests: &mut Vec<PageTest>, end: &RunEnd, tracks: &[Track], cases: 
         });
     }
     for test in cases.skipped_tests() {
-        let message = test.skip.to_string();
         tests.push(PageTest {
             id: None,
             name: test.name,
             category: "skipped",
             verdict: "SKIP",
-            message,
+            message: test.skip.to_string(),
         });
     }
 }
@@ -457,20 +455,9 @@ pub struct PageChanges {
     /// The earlier run; reads well after "compared with".
     pub against: String,
     /// The tests by their kind of change, such as "newly failing".
-    pub lists: Vec<(&'static str, Vec<PageChange>)>,
+    pub lists: Vec<(&'static str, Vec<ChangedTest>)>,
     /// What limits the comparison.
     pub notes: Vec<String>,
-}
-
-/// A test that differs from the earlier run.
-#[derive(Debug)]
-pub struct PageChange {
-    /// As [`TestName::path`].
-    pub path: String,
-    /// As [`TestName::variation`].
-    pub variation: String,
-    /// What it did then; may be empty.
-    pub before: String,
 }
 
 /// A test in the page's lists.
@@ -561,8 +548,8 @@ impl PageRows {
             .iter()
             .map(|[directory, file, variation, ..]| [*directory, *file, *variation]);
         let known: HashMap<[usize; 3], usize> = names.zip(0..).collect();
-        let mut row = |change: &PageChange| {
-            let name @ [directory, file, _] = self.name(&change.path, &change.variation);
+        let mut row = |change: &ChangedTest| {
+            let name @ [directory, file, _] = self.name(&change.test.name, &change.test.variant);
             // A test that is skipped in all variants has one row for them.
             let found = known
                 .get(&name)

@@ -187,14 +187,12 @@ impl Timeline {
         }
         // The starts of confirmations and of second copies are not reported.
         let start = started.unwrap_or(ended.saturating_sub(duration));
-        let name = report.name.clone();
-        let verdict = Some(report.verdict());
         let span = Span {
             test,
-            name,
+            name: report.name.clone(),
             start,
             duration,
-            verdict,
+            verdict: Some(report.verdict()),
             times: report.times,
         };
         self.machine(report.place.peer())
@@ -267,15 +265,13 @@ impl Reporter for Timeline {
                 test, name, place, ..
             } => {
                 self.abandon(*test);
-                let duration = Duration::ZERO;
-                let times = Times::default();
                 let span = Span {
                     test: *test,
                     name: name.clone(),
                     start: now,
-                    duration,
+                    duration: Duration::ZERO,
                     verdict: None,
-                    times,
+                    times: Times::default(),
                 };
                 self.machine(place.peer()).started.push(*test);
                 self.open.insert(
@@ -422,7 +418,7 @@ pub fn trace(tracks: &[Track]) -> String {
                 slot,
                 naming("thread_name", &format!("slot {slot:0digits$}")),
             );
-            for span in spans.iter() {
+            for span in spans {
                 add(slot, span_event(span));
             }
         }
@@ -451,9 +447,7 @@ fn mark_event(mark: &TrackMark) -> Value {
 
 fn span_event(span: &Span) -> Value {
     let category = match span.verdict {
-        Some(Verdict {
-            as_expected: true, ..
-        }) => "expected",
+        Some(verdict) if verdict.as_expected => "expected",
         Some(_) => "unexpected",
         None => "uncounted",
     };

@@ -19,7 +19,10 @@ use crate::text::format::clause;
 /// The log is damaged or still grows, or the store cannot be written.
 pub fn import(store: &RecordStore, reader: &mut RunReader) -> Result<u64, RecordError> {
     add(store, &mut || {
-        let mut line = next_of_ended(reader)?;
+        let mut line = reader.next_line()?;
+        if line.is_none() {
+            reader.check_ended()?;
+        }
         if let Some(EventLine {
             body: LineBody::RunStarted(start),
             ..
@@ -51,27 +54,22 @@ pub fn merge(store: &RecordStore, mut parts: Vec<RunReader>) -> Result<u64, Reco
             matrix.push(label.clone());
         }
     }
-    same(&Vec::from_iter(&parts), "commits", &|part| {
-        part.info().commit.clone()
-    })?;
+    let all = Vec::from_iter(&parts);
+    same(&all, "commits", &|part| part.info().commit.clone())?;
     if matrix.len() > 1 {
         // The names of tests say their build and their round, so the rows would not line up.
-        same(
-            &Vec::from_iter(&parts),
-            "builds or repeats within the runs",
-            &|part| {
-                let header = part.header();
-                let products = header
-                    .builds
-                    .iter()
-                    .filter_map(|build| build.product.clone());
-                let rounds = header.rounds.iter().map(|_| "repeated".to_owned());
-                Some(format!(
-                    "[{}]",
-                    Vec::from_iter(products.chain(rounds)).join(", ")
-                ))
-            },
-        )?;
+        same(&all, "builds or repeats within the runs", &|part| {
+            let header = part.header();
+            let products = header
+                .builds
+                .iter()
+                .filter_map(|build| build.product.clone());
+            let rounds = header.rounds.iter().map(|_| "repeated".to_owned());
+            Some(format!(
+                "[{}]",
+                Vec::from_iter(products.chain(rounds)).join(", ")
+            ))
+        })?;
     }
     for label in &matrix {
         let own = parts
@@ -178,13 +176,6 @@ fn add(
     write().inspect_err(|_| store.remove(number))?;
     store.prune(number);
     Ok(number)
-}
-
-fn next_of_ended(reader: &mut RunReader) -> Result<Option<EventLine>, RecordError> {
-    match reader.next_line()? {
-        None => reader.check_ended().map(|()| None),
-        line => Ok(line),
-    }
 }
 
 fn next_of_whole(reader: &mut RunReader) -> Result<Option<EventLine>, RecordError> {
@@ -355,9 +346,7 @@ impl Merger {
     }
 
     fn claim(&mut self, part: usize, test: TestName) -> Result<(), RecordError> {
-        let Some(other) = self.owners.insert(test.clone(), part) else {
-            return Ok(());
-        };
+        let other = self.owners.insert(test.clone(), part).unwrap_or(part);
         if other == part {
             return Ok(());
         }

@@ -23,7 +23,7 @@ pub use reader::{RecordedCases, RunReader, RunState};
 pub use rerun::Rerun;
 pub use secrets::Secrets;
 pub use store::{RecordFile, RecordStore, RunRef, export};
-pub use writer::{Encoder, LogTail, LogWriter, RunFacts};
+pub use writer::{Encoder, LogTail, LogWriter};
 
 #[cfg(feature = "schemas")]
 pub use form::EventLine;

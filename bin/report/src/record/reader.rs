@@ -15,7 +15,6 @@ use flotilla_os::files::is_being_written;
 
 use super::RecordError;
 use super::form::run::{EndForm, MINOR_VERSION, RunBrief, RunInfo, StartForm};
-use super::form::test::{SendingForm, StartedForm};
 use super::form::{
     CountsForm, EventLine, LineBody, bounded, each, micros, nanos, os_string, place_of, time_of,
 };
@@ -348,32 +347,20 @@ impl RunReader {
                 complete: stats.listing_complete,
             },
             LineBody::TestPlaced(form) => EventKind::Placed(Box::new(form.into_placement()?)),
-            LineBody::TestStarted(StartedForm {
-                key,
-                test,
-                timeout_ns,
-                peer,
-            }) => {
-                let timeout = Duration::from_nanos(timeout_ns);
-                EventKind::Started {
-                    test: key.into(),
-                    name: test.into(),
-                    place: place_of(peer),
-                    timeout,
-                }
-            }
+            LineBody::TestStarted(form) => EventKind::Started {
+                test: form.key.into(),
+                name: form.test.into(),
+                place: place_of(form.peer),
+                timeout: Duration::from_nanos(form.timeout_ns),
+            },
             LineBody::TestSlow(form) => EventKind::Slow(Box::new(form.into())),
             LineBody::TestRerun(form) => EventKind::Rerun(Box::new((*form).into())),
             LineBody::TestFinished(form) => EventKind::Finished(Box::new((*form).into())),
             LineBody::PeerChanged(form) => EventKind::Peer(form.into_news()?),
-            LineBody::InputsSent(SendingForm {
-                peer,
-                sent_bytes,
-                total_bytes,
-            }) => EventKind::Sending {
-                peer,
-                sent: bounded(sent_bytes),
-                total: bounded(total_bytes),
+            LineBody::InputsSent(form) => EventKind::Sending {
+                peer: form.peer,
+                sent: bounded(form.sent_bytes),
+                total: bounded(form.total_bytes),
             },
             LineBody::Notice(form) => EventKind::Notice(form.text),
             LineBody::RunPaused(_) => EventKind::Pausing,
@@ -389,11 +376,9 @@ impl RunReader {
                     std::mem::take(&mut self.not_run),
                 );
                 self.end = form.clone();
-                let infra_errors = each(form.infrastructure_errors);
-                let omissions = each(form.omissions);
                 EventKind::RunFinished(Box::new(RunEnd {
-                    infra_errors,
-                    omissions,
+                    infra_errors: each(form.infrastructure_errors),
+                    omissions: each(form.omissions),
                     cause: form.reason,
                     ..end
                 }))

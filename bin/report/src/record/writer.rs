@@ -7,16 +7,14 @@
 //! written through a [`LogTail`] when that is known.
 
 use std::io::{self, Write};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender, SyncSender, TrySendError};
 use std::thread::{self, Thread};
 use std::time::{Duration, SystemTime};
 
-use flotilla_messages::{
-    CaseId, Cases, Event, EventKind, Labels, Reporter, RunEnd, RunStats, TestReport,
-};
+use flotilla_messages::{Cases, Event, EventKind, Reporter, RunEnd, RunStats, TestReport};
+use flotilla_suites::Products;
 use tokio::sync::oneshot;
 
 use super::RecordError;
@@ -25,6 +23,7 @@ use super::form::test::{EmptyForm, NoticeForm, PlacedForm, ResultForm, SendingFo
 use super::form::{EventLine, LineBody, MAX_LINE_BYTES, micros, nanos, peer_of, text_of};
 use super::secrets::Secrets;
 use super::store::RecordFile;
+use crate::FailedFiles;
 
 /// The pause after lines were written. To wake a thread and write for each event would cost more than all the rest.
 const PAUSE: Duration = Duration::from_millis(20);
@@ -54,8 +53,7 @@ impl LogWriter {
         let sinks = Sinks {
             record,
             events: events.map(Spool::start).transpose()?,
-            record_error: None,
-            events_error: None,
+            ..Sinks::default()
         };
         let (sender, receiver) = mpsc::sync_channel(MAX_WAITING_EVENTS);
         let (ended, tail) = oneshot::channel();
@@ -192,6 +190,7 @@ impl Reporter for EventQueue {
 }
 
 /// Where lines go. One that fails is given up.
+#[derive(Default)]
 struct Sinks {
     record: Option<RecordFile>,
     events: Option<Spool>,
@@ -336,38 +335,17 @@ fn follow_orders(
 /// The maximum size of all outputs in a line. JSON takes up to six bytes for one.
 const MAX_OUTPUT: usize = MAX_LINE_BYTES / 8;
 
-/// What reporters know besides the events. It goes into the log, so that a replay needs no tree.
-pub trait RunFacts: Send {
-    /// The tests of the run.
-    fn cases(&self) -> &dyn Cases;
-
-    /// The stable identity of a test.
-    fn stable_id(&self, _test: CaseId) -> Option<String> {
-        None
-    }
-
-    /// The labels of a test, if it has any.
-    fn labels(&self, _test: CaseId) -> Option<Labels> {
-        None
-    }
-
-    /// The file that was put together and kept for the failed test with this stable identity.
-    fn compiled_file(&self, _id: &str) -> Option<PathBuf> {
-        None
-    }
-
-    /// The number of parts of the tree that were not understood. Asked at the run's end.
-    fn not_understood(&self) -> usize {
-        0
-    }
-}
-
-/// Turns the events of one run into lines.
+/// Turns the events of one run into lines. What reporters know besides the events goes into the log too, so that a
+/// replay needs no tree.
 pub struct Encoder {
     /// How the run was started.
     pub info: RunInfo,
-    /// What its events do not tell.
-    pub facts: Box<dyn RunFacts>,
+    /// The tests of the run.
+    pub cases: Arc<dyn Cases>,
+    /// The trees, unless the run has not got as far as opening them.
+    pub products: Option<Arc<Products>>,
+    /// The files that were assembled and kept for failed tests.
+    pub failed_files: FailedFiles,
     /// What its lines must not tell.
     pub secrets: Secrets,
 }
@@ -387,7 +365,7 @@ impl Encoder {
             between(out);
             self.write_line(body, at, elapsed, stats, out);
         };
-        let cases = self.facts.cases();
+        let cases = &self.cases;
         let body = match kind {
             EventKind::RunStarted(header) => {
                 LineBody::RunStarted(Box::new(StartForm::new(self.info.clone(), *header)))
@@ -427,11 +405,14 @@ impl Encoder {
                     write(LineBody::TestSkipped(test.into()));
                 }
                 for &test in &end.not_run {
-                    let id = self.facts.stable_id(test).unwrap_or_default();
+                    let id = self
+                        .products
+                        .as_ref()
+                        .and_then(|products| products.stable_id(test));
                     write(LineBody::TestNotRun(NotRunForm {
                         key: test.into(),
                         test: cases.name(test).into(),
-                        id,
+                        id: id.unwrap_or_default(),
                     }));
                 }
                 self.end(*end)
@@ -461,16 +442,22 @@ impl Encoder {
 
     fn end(&self, end: RunEnd) -> LineBody {
         LineBody::RunFinished(EndForm {
-            not_understood: self.facts.not_understood(),
+            not_understood: self
+                .products
+                .as_ref()
+                .map_or(0, |products| products.gaps().not_understood),
             ..EndForm::new(end)
         })
     }
 
     fn result(&self, mut report: TestReport) -> Box<ResultForm> {
         cut_outputs(&mut report);
-        let labels = self.facts.labels(report.test).map(Into::into);
+        let labels = self
+            .products
+            .as_ref()
+            .and_then(|products| products.labels(report.test));
         let mut form = Box::new(ResultForm {
-            labels,
+            labels: labels.map(Into::into),
             ..report.into()
         });
         if let Some(case) = form
@@ -478,7 +465,7 @@ impl Encoder {
             .as_mut()
             .filter(|case| case.compiled_from.is_some())
         {
-            case.compiled_file = self.facts.compiled_file(&form.id).map(text_of);
+            case.compiled_file = self.failed_files.written(&form.id).map(text_of);
         }
         form
     }

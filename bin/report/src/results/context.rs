@@ -48,8 +48,7 @@ impl Default for ShownOutput {
 }
 
 /// The data that reporters need to show failures.
-#[derive(Clone, Debug)]
-#[cfg_attr(test, derive(Default))]
+#[derive(Clone, Debug, Default)]
 pub struct Context {
     /// The root of the tree on this machine.
     pub root: ReadRoot,
@@ -91,20 +90,8 @@ impl Context {
     pub fn new(root: ReadRoot) -> Self {
         Self {
             root,
-            is_sandboxed: false,
-            builtin: Vec::new(),
-            shows: ShownOutput::default(),
-            reported: Reported::default(),
-            kept: None,
-            failed_files: FailedFiles::default(),
-            again: Vec::new(),
-            again_env: BTreeMap::new(),
-            test_command: String::new(),
-            updates_expected: false,
-            selection: String::new(),
             shard: (0, 1),
-            framework: "",
-            project: None,
+            ..Self::default()
         }
     }
 

@@ -78,11 +78,11 @@ fn refuted(report: &TestReport, context: &Context, console: &Console) -> Vec<u8>
 
 /// Returns the output of a test that ended as expected, if it printed anything and that is to be shown.
 fn output_of_passed(report: &TestReport, context: &Context, console: &Console) -> Vec<u8> {
-    let streams = if context.shows.passed {
-        streams(report, console)
-    } else {
-        String::new()
-    };
+    if !context.shows.passed {
+        return Vec::new();
+    }
+
+    let streams = streams(report, console);
     if streams.is_empty() {
         return Vec::new();
     }
@@ -90,7 +90,7 @@ fn output_of_passed(report: &TestReport, context: &Context, console: &Console) -
         Style::Strong,
         &format!("=== {}: {} ===", report.name, report.verdict()),
     );
-    [head.as_bytes(), b"\n", streams.as_bytes()].concat()
+    format!("{head}\n{streams}").into_bytes()
 }
 
 /// Returns both streams, each below its name; empty if the test printed nothing.
@@ -138,7 +138,7 @@ fn headed(head: &str, report: &TestReport, context: &Context, console: &Console)
     if report.outcome == Outcome::Fail
         && let Some(difference) = &report.difference
     {
-        for text in difference_lines(difference, console).iter() {
+        for text in difference_lines(difference, console) {
             line(text.as_bytes());
         }
     }

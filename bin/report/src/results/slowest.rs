@@ -86,7 +86,8 @@ impl<T> Top<T> {
     }
 }
 
-fn memory(report: &TestReport) -> Memory {
+/// Returns the memory that an attempt used, or zeros if it did not run.
+pub fn memory(report: &TestReport) -> Memory {
     report
         .output
         .as_ref()

@@ -36,7 +36,7 @@ pub fn summary_line(summary: &Summary) -> String {
         line.push_str(&format!(": {}", parts.join(", ")));
     }
     if counts.warm > 0 {
-        line.push_str(&format!("; {}", nonzero(&[(counts.warm, "warm")]).concat()));
+        line.push_str(&format!("; {} warm", counts.warm));
     }
     if counts.leaked > 0 {
         line.push_str(&format!("; {} leaked", counts.leaked));

@@ -19,14 +19,8 @@ use proptest::sample::select;
 use super::play;
 use super::reporters::{Known, Screen};
 use crate::Blocks;
-use crate::record::{Encoder, RunFacts, RunInfo, RunReader, Secrets};
+use crate::record::{Encoder, RunInfo, RunReader, Secrets};
 use crate::*;
-
-impl RunFacts for Known {
-    fn cases(&self) -> &dyn Cases {
-        self
-    }
-}
 
 fn log_of(events: &[Event]) -> String {
     let version = "0.1.0".into();
@@ -40,7 +34,9 @@ fn log_of(events: &[Event]) -> String {
     let info = Context::for_tests().recorded_in(info);
     let encoder = Encoder {
         info,
-        facts: Box::new(Known),
+        cases: Arc::new(Known),
+        products: None,
+        failed_files: FailedFiles::default(),
         secrets: Secrets::default(),
     };
     let mut log = Vec::new();

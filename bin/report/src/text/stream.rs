@@ -138,10 +138,7 @@ impl Console {
 
     /// Writes `text` and a newline.
     pub fn line(&mut self, text: &str) {
-        let mut bytes = Vec::with_capacity(text.len() + 1);
-        bytes.extend_from_slice(text.as_bytes());
-        bytes.push(b'\n');
-        self.write(&bytes);
+        self.write(format!("{text}\n").as_bytes());
     }
 
     /// Writes a command for GitHub Actions, such as `::error::text`. All other text is written so that it contains none.

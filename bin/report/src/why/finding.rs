@@ -31,9 +31,10 @@ pub struct AskedTest {
 impl AskedTest {
     /// Returns the name with the variant, if one was given.
     pub fn name(&self) -> String {
-        self.variation.as_ref().map_or_else(
-            || self.path.clone(),
-            |variation| format!("{} ({variation})", self.path),
+        format!(
+            "{}{}",
+            self.path,
+            clause(" (", self.variation.as_ref(), ")")
         )
     }
 
@@ -551,6 +552,10 @@ impl TestPast {
 
     /// Returns `PASS in runs 1 to 7, FAIL in run 8; median 40 ms`.
     pub fn overview(&self) -> Option<String> {
+        if self.earlier.is_empty() {
+            return None;
+        }
+
         let streaks = self
             .earlier
             .chunk_by(|a, b| a.verdict == b.verdict)
@@ -565,10 +570,8 @@ impl TestPast {
                     last.run
                 )),
             });
-        let usual =
-            median(&self.earlier, &|_| true).map(|usual| format!("; median {}", time(usual)));
-        (!self.earlier.is_empty())
-            .then(|| streaks.collect::<Vec<_>>().join(", ") + &usual.unwrap_or_default())
+        let usual = median(&self.earlier, &|_| true).map(time);
+        Some(streaks.collect::<Vec<_>>().join(", ") + &clause("; median ", usual, ""))
     }
 }
 

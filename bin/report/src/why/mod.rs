@@ -8,7 +8,6 @@ pub mod finding;
 pub mod trail;
 
 use std::collections::HashMap;
-use std::fmt;
 use std::time::Duration;
 
 use finding::Finding;
@@ -110,7 +109,7 @@ impl MachinesAnswer {
         let mut sheet = Sheet::default();
         self.run.write(&mut sheet);
         self.machines.write(&mut sheet);
-        sheet.to_string()
+        sheet.text
     }
 }
 
@@ -146,7 +145,7 @@ impl TestAnswer {
             );
             write_provenance(test, &mut sheet);
         }
-        sheet.to_string()
+        sheet.text
     }
 
     fn write_run(&self, run: &RunLabel, sheet: &mut Sheet) {
@@ -285,17 +284,17 @@ fn rule(
     )
 }
 
-fn variation(instance: &InstanceProvenance) -> String {
-    format!("({})", instance.variation)
-}
-
 fn lines(
     instances: &[&InstanceProvenance],
     of: &dyn Fn(&InstanceProvenance) -> Vec<String>,
 ) -> Vec<String> {
-    let pairs = instances
-        .iter()
-        .flat_map(|one| of(one).into_iter().map(|text| (text, variation(one))));
+    let mut pairs = Vec::new();
+    for instance in instances {
+        for text in of(instance) {
+            pairs.push((text, format!("({})", instance.variation)));
+        }
+    }
+
     let line = |(text, names): (String, Vec<String>)| {
         if names.len() < instances.len() {
             format!("{} {text}", some_of(&names))
@@ -303,7 +302,7 @@ fn lines(
             text
         }
     };
-    let mut groups = grouped(pairs.collect());
+    let mut groups = grouped(pairs);
     groups.sort_by_key(|(_, names)| names.len() < instances.len());
     groups.into_iter().map(line).collect()
 }
@@ -350,12 +349,6 @@ impl Sheet {
         for text in texts {
             self.row(label, &text);
         }
-    }
-}
-
-impl fmt::Display for Sheet {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
     }
 }
 

@@ -270,7 +270,7 @@ impl Reporter for Explain {
             EventKind::RunFinished(_) => self.trails.machines.write(&mut sheet),
             _ => {}
         }
-        self.console.write(sheet.to_string().as_bytes());
+        self.console.write(sheet.text.as_bytes());
     }
 }
 

@@ -29,34 +29,21 @@ pub struct Finished {
 }
 
 /// The outputs of a run whose tests have ended.
-struct Closing {
-    relay: Relay,
-    files: ReportFiles,
-    recording: Recording,
+pub(super) struct Closing {
+    pub relay: Relay,
+    pub files: ReportFiles,
+    pub recording: Recording,
     /// The last event, whose end is replaced by `end`.
-    last: Event,
-    end: RunEnd,
+    pub last: Event,
+    pub end: RunEnd,
 }
 
-/// Ends all outputs with `end`. `last` is the event that the live reporters have seen.
-pub(super) async fn finish(
-    relay: Relay,
-    files: ReportFiles,
-    recording: Recording,
-    last: Event,
-    end: RunEnd,
-) -> Finished {
-    if end.is_invalid() {
-        files.withhold();
-        relay.remove(Stage::Update);
+/// Ends all outputs with `closing.end`. The live reporters have already seen `closing.last`.
+pub(super) async fn finish(mut closing: Closing) -> Finished {
+    if closing.end.is_invalid() {
+        closing.files.delivery.withhold();
+        closing.relay.remove(Stage::Update);
     }
-    let mut closing = Closing {
-        relay,
-        files,
-        recording,
-        last,
-        end,
-    };
     closing
         .recording
         .wait_for_log(&closing.files, interrupted())
@@ -71,10 +58,10 @@ pub(super) async fn finish(
         .await;
     closing.settle();
 
-    while closing.files.send_to_device() {
+    while closing.files.delivery.send_to_device() {
         closing.settle();
     }
-    closing.files.send_to_pipes(interrupted()).await;
+    closing.files.delivery.send_to_pipes(interrupted()).await;
     closing.settle();
     closing.conclude(Stage::Log);
     closing.settle();
@@ -87,7 +74,7 @@ pub(super) async fn finish(
 
     closing.conclude(Stage::Console);
     closing.conclude(Stage::Summary);
-    while closing.files.send_to_stream() {
+    while closing.files.delivery.send_to_stream() {
         closing.settle();
     }
     closing.settle();
@@ -95,7 +82,7 @@ pub(super) async fn finish(
     let (number, why_unrecorded) = closing.recording.close(&last);
     Finished {
         end: closing.end,
-        written: closing.files.written(),
+        written: closing.files.delivery.written(),
         number,
         why_unrecorded,
     }
@@ -127,7 +114,7 @@ impl Closing {
 
     /// Adds the reports that were lost to the conclusion. Returns whether any of them is new.
     fn note_losses(&mut self) -> bool {
-        let mut losses = self.files.lost();
+        let mut losses = self.files.delivery.lost();
         for panic in self.relay.take_panics() {
             let reason = format!("internal error: a reporter failed: {panic}");
             notice!("runner: {reason}");

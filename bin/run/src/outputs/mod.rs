@@ -13,7 +13,7 @@ mod reporters;
 pub use self::console::{keys, shown};
 pub use self::finish::{Finished, interrupted};
 pub use self::page::{check_output_name, open_in_browser};
-pub(crate) use self::recording::{EventsFile, NoCases, Recording, TreeFacts, run_info};
+pub(crate) use self::recording::{EventsFile, Recording, run_info};
 pub use self::relay::Stage;
 pub use self::reporters::Reporters;
 pub(crate) use self::reporters::{discard_old, proposed_features, report_files, reserve_list};

@@ -41,18 +41,18 @@ impl Page {
         {
             flotilla_os::create_dirs(cache).map_err(failed)?;
         }
-        let mut page = Self {
+        Ok(Self {
             file: files.file(path)?,
-            opened_in: None,
-            spare_dir: None,
-        };
-        if request.outputs.opens_html {
-            page.opened_in = Some(request.environment.clone());
-        }
-        if !is_recorded {
-            page.spare_dir = Some(tempfile::tempdir().map_err(failed)?);
-        }
-        Ok(page)
+            opened_in: request
+                .outputs
+                .opens_html
+                .then(|| request.environment.clone()),
+            spare_dir: if is_recorded {
+                None
+            } else {
+                Some(tempfile::tempdir().map_err(failed)?)
+            },
+        })
     }
 
     /// Writes the page of the run with this record, which lacks only `last_line`.

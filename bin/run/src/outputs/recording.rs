@@ -5,17 +5,14 @@ use std::env::consts::{ARCH, OS};
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
-use flotilla_messages::{
-    CaseId, Cases, Entry, Event, EventKind, Labels, Reporter, StopReason, TestCase, Unrunnable,
-};
+use flotilla_messages::{Event, EventKind, Reporter, StopReason};
 use flotilla_os::stdio::{names_stream, take_stdout};
 use flotilla_report::record::{
-    Encoder, LogTail, LogWriter, RecordStore, RunFacts, RunInfo, RunReader, text_of,
+    Encoder, LogTail, LogWriter, RecordStore, RunInfo, RunReader, text_of,
 };
-use flotilla_report::{FailedFiles, ReportError, ReportFiles};
-use flotilla_suites::{Products, has_suite};
+use flotilla_report::{ReportError, ReportFiles};
+use flotilla_suites::has_suite;
 
 use super::page::Page;
 use crate::request::{Outputs, Request};
@@ -222,7 +219,7 @@ impl Recording {
     fn lose_events(&mut self, source: io::Error, files: &ReportFiles) {
         if let Some((path, _)) = self.events.take() {
             notice!("runner: cannot write the event log: {source}");
-            files.lose(&ReportError::new(&path, source));
+            files.delivery.lose(&ReportError::new(&path, source));
         }
     }
 
@@ -286,54 +283,5 @@ pub fn run_info(request: &Request, tests: &[String]) -> RunInfo {
         env_names,
         commit: checked_out(&request.subject.root),
         ..RunInfo::default()
-    }
-}
-
-/// What the tree of a run adds to its log.
-pub struct TreeFacts {
-    /// The trees.
-    pub tree: Arc<Products>,
-    /// The files of failed tests.
-    pub failed_files: FailedFiles,
-}
-
-impl RunFacts for TreeFacts {
-    fn cases(&self) -> &dyn Cases {
-        &*self.tree
-    }
-
-    fn stable_id(&self, test: CaseId) -> Option<String> {
-        self.tree.stable_id(test)
-    }
-
-    fn labels(&self, test: CaseId) -> Option<Labels> {
-        self.tree.labels(test)
-    }
-
-    fn compiled_file(&self, id: &str) -> Option<PathBuf> {
-        self.failed_files.written(id)
-    }
-
-    fn not_understood(&self) -> usize {
-        self.tree.gaps().not_understood
-    }
-}
-
-/// The tests of a run that has not got as far as its tree.
-pub struct NoCases;
-
-impl RunFacts for NoCases {
-    fn cases(&self) -> &dyn Cases {
-        self
-    }
-}
-
-impl Cases for NoCases {
-    fn entries(&self) -> Box<dyn Iterator<Item = Entry> + Send + '_> {
-        Box::new(std::iter::empty())
-    }
-
-    fn case(&self, id: CaseId) -> Result<TestCase, Box<Unrunnable>> {
-        Err(Box::new(Unrunnable::no_such_test(id)))
     }
 }

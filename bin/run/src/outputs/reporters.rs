@@ -18,7 +18,7 @@ use flotilla_suites::expectations::may_be_plain_list;
 use flotilla_suites::{Products, Repeats, proposed};
 
 use super::console::{console_of_style, is_brief, style};
-use super::finish::{Finished, finish};
+use super::finish::{Closing, Finished, finish};
 use super::page::check_output_name;
 use super::recording::Recording;
 use super::relay::{Relay, Stage};
@@ -311,13 +311,11 @@ impl<'a> Reporters<'a> {
         };
         let searched = Arc::clone(products);
         let find = Box::new(move |tests: &_| searched.listed_tests(index, tests));
-        let is_overridden =
+        let mut expectations = Expectations::new(file, old, find, Arc::<Products>::clone(products));
+        expectations.is_overridden =
             index.is_some_and(|index| index + 1 < subject.suites.expectations.len());
-        Ok(
-            Expectations::new(file, old, find, Arc::<Products>::clone(products))
-                .overridden(is_overridden)
-                .taking_over(is_projects_list),
-        )
+        expectations.takes_over = is_projects_list;
+        Ok(expectations)
     }
 
     /// Adds the logs that V8's own runner has since 12.0: those named by options and, with `by_default`, the others as
@@ -387,7 +385,14 @@ impl<'a> Reporters<'a> {
             .relay
             .end()
             .unwrap_or_else(|| self.relay.end_with(end.clone()));
-        finish(self.relay, self.files, self.recording, last, end).await
+        finish(Closing {
+            relay: self.relay,
+            files: self.files,
+            recording: self.recording,
+            last,
+            end,
+        })
+        .await
     }
 }
 
@@ -505,8 +510,8 @@ fn known_list(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::outputs::NoCases;
     use crate::request::ReportOptions;
+    use flotilla_report::record::RecordedCases;
 
     /// Returns the number of logs that a run with these JSON results writes.
     fn logs(results: &Path, by_default: bool) -> usize {
@@ -521,7 +526,7 @@ mod tests {
         let mut reporters = Reporters::new(
             &outputs,
             &context,
-            Arc::new(NoCases),
+            Arc::new(RecordedCases::default()),
             ReportFiles::for_tree(&"".into()),
         );
         reporters.add_logs(by_default);

@@ -83,8 +83,8 @@ impl Change {
     }
 
     /// Asks git for the latest change in `repository`. Untracked files below `tests` are part of it.
-    pub fn latest(git: Git<'_>, repository: &Path, tests: &Path) -> Self {
-        let git = git.with_timeout(GIT_TIMEOUT);
+    pub fn latest(mut git: Git<'_>, repository: &Path, tests: &Path) -> Self {
+        git.timeout = GIT_TIMEOUT;
         let diff = git.first_diff(repository, &[&["HEAD"], &["HEAD^", "HEAD"]], MAX_DIFF_BYTES);
         let mut change = Self::default();
         match diff {

@@ -66,7 +66,8 @@ pub enum GitError {
 pub struct Git<'a> {
     pub(super) root: &'a ReadRoot,
     request: &'a Request,
-    timeout: Duration,
+    /// The timeout of each command.
+    pub(super) timeout: Duration,
 }
 
 impl<'a> Git<'a> {
@@ -77,12 +78,6 @@ impl<'a> Git<'a> {
             request,
             timeout: TIMEOUT,
         }
-    }
-
-    /// Sets the time that each command of git has.
-    #[must_use]
-    pub fn with_timeout(self, timeout: Duration) -> Self {
-        Self { timeout, ..self }
     }
 
     /// Returns the first unified diff of these comparisons that is not empty, or an empty one. A comparison has two
@@ -142,7 +137,7 @@ impl<'a> Git<'a> {
             timeout: self.timeout,
             max_output: MAX_LIST,
         };
-        match session.path(dir, "--show-toplevel") {
+        match session.top_level(dir) {
             Err(GitError::Failed(message)) if environment.sandbox.is_some() => {
                 Err(GitError::Hidden(message))
             }
@@ -255,11 +250,11 @@ impl GitSession {
         Ok(changed)
     }
 
-    /// Returns the path that an option of `rev-parse` prints.
-    fn path(&self, dir: &Path, option: &str) -> Result<PathBuf, GitError> {
-        let line = self.run(dir, &["rev-parse", option])?;
+    /// Returns the top directory of the working tree that contains `dir`.
+    fn top_level(&self, dir: &Path) -> Result<PathBuf, GitError> {
+        let line = self.run(dir, &["rev-parse", "--show-toplevel"])?;
         let path = dir.join(flotilla_os::os_string(
-            line.strip_suffix(b"\n").unwrap_or(&line).to_vec(),
+            line.strip_suffix(b"\n").unwrap_or(&line),
         ));
         Ok(path.real_path().unwrap_or(path))
     }

@@ -270,10 +270,11 @@ impl Plan {
             cases =
                 rerun::only_last(cases, last, whole, is_told).ok_or(OpenError::NothingFailed)?;
         }
-        if !request.outputs.reports.conformance.is_empty() && self.products.scoring().is_none() {
+        let wants_scores = !request.outputs.reports.conformance.is_empty();
+        if wants_scores && self.products.scoring().is_none() {
             return Err(PlanError::NoConformance);
         }
-        if !request.outputs.reports.conformance.is_empty() && self.products.has_several_scorings() {
+        if wants_scores && self.products.has_several_scorings() {
             return Err(PlanError::SeveralScores);
         }
         self.products.check_engines()?;

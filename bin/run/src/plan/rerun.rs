@@ -8,6 +8,7 @@ use flotilla_messages::{
     CaseId, Cases, Entry, EventKind, SkippedTest, TestCase, TestName, Unrunnable, history_key,
 };
 use flotilla_report::Console;
+use flotilla_report::format::counted;
 use flotilla_report::record::RunReader;
 use flotilla_suites::Products;
 
@@ -230,20 +231,21 @@ pub fn failed_in(mut reader: RunReader) -> Result<LastRun, PlanError> {
 
 /// Says what `--rerun-failed` runs; `None` if that is nothing. `when` names the earlier run, such as "last time".
 fn rerunning(failed: usize, unrun: usize, when: &str) -> Option<String> {
-    let again = match failed {
-        0 => None,
-        1 => Some(format!("Rerunning 1 test that failed or was flaky {when}")),
-        _ => Some(format!(
-            "Rerunning {failed} tests that failed or were flaky {when}"
-        )),
+    let again = match (failed, unrun) {
+        (0, 0) => return None,
+        (0, _) => {
+            return Some(format!(
+                "Running {} that did not run {when}.",
+                counted(unrun, "test")
+            ));
+        }
+        (1, _) => format!("Rerunning 1 test that failed or was flaky {when}"),
+        _ => format!("Rerunning {failed} tests that failed or were flaky {when}"),
     };
-    match (again, unrun) {
-        (None, 0) => None,
-        (Some(again), 0) => Some(format!("{again}.")),
-        (Some(again), _) => Some(format!("{again}, and {unrun} that did not run.")),
-        (None, 1) => Some(format!("Running 1 test that did not run {when}.")),
-        (None, _) => Some(format!("Running {unrun} tests that did not run {when}.")),
-    }
+    Some(match unrun {
+        0 => format!("{again}."),
+        _ => format!("{again}, and {unrun} that did not run."),
+    })
 }
 
 #[cfg(test)]

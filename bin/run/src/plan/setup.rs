@@ -197,8 +197,8 @@ fn text_variables(environment: &Environment) -> BTreeMap<String, String> {
 
 /// Returns a seed for a whole run, never 0. The standard library's hasher is seeded by the system.
 pub(super) fn random_seed() -> i32 {
-    use std::hash::{BuildHasher, Hasher};
-    let random = std::hash::RandomState::new().build_hasher().finish();
+    use std::hash::BuildHasher;
+    let random = std::hash::RandomState::new().hash_one(());
     match (random >> 32) as i32 {
         0 => 1,
         seed => seed,

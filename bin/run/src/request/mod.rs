@@ -25,7 +25,6 @@ mod sandbox_view;
 mod selection;
 mod subject;
 
-use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -126,7 +125,7 @@ impl Request {
         for word in named.chain(SANITIZER_OPTIONS) {
             // `--env NAME=value` passes nothing on, but other programs have taught people to type it.
             if let Some((name, value)) = word.split_once('=') {
-                secrets.add(name, &text_of(OsString::from(value)));
+                secrets.add(name, &text_of(value));
             } else if let Some(value) = self.environment.variable(word) {
                 secrets.add(word, &text_of(value));
             }

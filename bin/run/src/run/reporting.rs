@@ -16,7 +16,7 @@ use super::context::RunContext;
 use crate::helper_commands;
 use crate::history::{self, History};
 use crate::outputs::{
-    Recording, Reporters, Stage, TreeFacts, proposed_features, report_files, run_info, shown,
+    Recording, Reporters, Stage, proposed_features, report_files, run_info, shown,
 };
 use crate::plan::Plan;
 use crate::request::{ConsoleOutput, Outputs, Request};
@@ -236,17 +236,15 @@ impl<'a> Reporting<'a> {
         if products.scoring() == Some(Scoring::ByFeature) {
             info.proposed_features = Some(proposed_features(&plan.root, &request.subject));
         }
-        let facts = TreeFacts {
-            tree: Arc::clone(products),
-            failed_files: context.failed_files.clone(),
-        };
         let variants: Vec<String> = descriptions
             .into_iter()
             .flat_map(|build| build.variants)
             .collect();
         Encoder {
             info,
-            facts: Box::new(facts),
+            cases: Arc::<Products>::clone(products),
+            products: Some(Arc::clone(products)),
+            failed_files: context.failed_files.clone(),
             secrets: request.secrets().without(&variants),
         }
     }

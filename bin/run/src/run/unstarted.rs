@@ -6,12 +6,12 @@
 use std::sync::Arc;
 
 use flotilla_messages::{ExitCode, RunEnd, StopReason};
-use flotilla_report::record::{Encoder, RecordStore};
-use flotilla_report::{Console, Context, ProgressStyle, Scorer, Tap};
+use flotilla_report::record::{Encoder, RecordStore, RecordedCases};
+use flotilla_report::{Console, Context, FailedFiles, ProgressStyle, Scorer, Tap};
 
 use super::context::RunContext;
 use super::record::RunRecord;
-use crate::outputs::{NoCases, Recording, Reporters, Stage, report_files, reserve_list, run_info};
+use crate::outputs::{Recording, Reporters, Stage, report_files, reserve_list, run_info};
 use crate::plan::TreeSetup;
 use crate::request::Request;
 
@@ -26,7 +26,9 @@ pub(super) fn finish(
     let mut files = report_files(request);
     reserve_list(outputs, &mut files);
     let report_context = Context::new(request.root());
-    let mut reporters = Reporters::new(outputs, &report_context, Arc::new(NoCases), files);
+    // The run has not got as far as its tree, so it has no tests.
+    let cases = Arc::new(RecordedCases::default());
+    let mut reporters = Reporters::new(outputs, &report_context, cases.clone(), files);
     reporters.add_reports();
     if has_scores {
         reporters.add_conformance(Scorer::new(Box::new(|_| None), Vec::new()));
@@ -67,7 +69,9 @@ pub(super) fn finish(
     );
     reporters.add_recording(recording, || Encoder {
         info: run_info(request, &request.selection.tests),
-        facts: Box::new(NoCases),
+        cases,
+        products: None,
+        failed_files: FailedFiles::default(),
         secrets: request.secrets(),
     });
 
@@ -76,7 +80,7 @@ pub(super) fn finish(
         // The error that ended the run is printed already, and in the conclusion.
         if end.cause != Some(error.to_string()) {
             notice!("runner: {error}");
-            reporters.files.lose(error);
+            reporters.files.delivery.lose(error);
         }
     }
     RunRecord::new(actix_rt::System::new().block_on(reporters.finish(end)))

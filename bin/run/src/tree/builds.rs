@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use flotilla_messages::ExitCode;
 use flotilla_os::ReadRoot;
-use flotilla_suites::{Options, Shell, SuiteOptions, Tree, host_arch};
+use flotilla_suites::{Options, Shell, Tree, host_arch};
 
 use crate::request::Builds;
 
@@ -69,22 +69,12 @@ pub struct Choice {
 impl Choice {
     /// The options of this build's tree.
     pub fn apply(&self, options: &Options) -> Options {
-        Options {
-            arch: self.arch.clone(),
-            mode: self.mode.clone(),
-            outdir: self
-                .outdir
-                .clone()
-                .unwrap_or_else(|| options.outdir.clone()),
-            suites: SuiteOptions {
-                shell_dir: self
-                    .shell_dir
-                    .clone()
-                    .or_else(|| options.suites.shell_dir.clone()),
-                ..options.clone().suites
-            },
-            ..options.clone()
-        }
+        let mut options = options.clone();
+        options.arch.clone_from(&self.arch);
+        options.mode.clone_from(&self.mode);
+        options.outdir = self.outdir.clone().unwrap_or(options.outdir);
+        options.suites.shell_dir = self.shell_dir.clone().or(options.suites.shell_dir);
+        options
     }
 
     /// The build's name in messages.

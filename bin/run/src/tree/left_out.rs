@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use flotilla_messages::nearest::hint;
 use flotilla_messages::{Event, EventKind, ExitCode, Omission, Reporter, SkippedTest, shell_words};
 use flotilla_os::ReadRoot;
 use flotilla_report::Console;
@@ -159,59 +160,57 @@ pub struct LeftOut {
 impl Reporter for LeftOut {
     fn event(&mut self, event: &Event) {
         if let EventKind::RunFinished(_) = &event.kind {
-            report(&self.tree, self.coverage_dir.as_deref(), self.is_verbose);
+            self.report();
         }
     }
 }
 
-fn report(tree: &Products, coverage_dir: Option<&Path>, is_verbose: bool) {
-    not_understood(tree.gaps().not_understood);
-    let mut reasons = tree.withheld_by_host();
-    reasons.sort_by_key(|(_, tests)| Reverse(*tests));
-    let others = reasons.split_off(if is_verbose {
-        reasons.len()
-    } else {
-        reasons.len().min(1)
-    });
-    let more: u64 = others.iter().map(|(_, tests)| tests).sum();
-    let more = clause(
-        "; and ",
-        (more > 0).then_some(more),
-        " for other reasons, which -v names",
-    );
-    for (reason, tests) in reasons {
-        let tests = counted(tests, "test");
-        notice!("runner: warning: skipped {tests}: {reason}{more}");
-    }
-    if let Some(dir) = coverage_dir {
-        let option = [b"--coverage-dir=", dir.as_os_str().as_encoded_bytes()].concat();
-        let option = shell_words::word(flotilla_os::os_string(option));
-        notice!(
-            "runner: coverage is in {}; to merge it: tools/sanitizers/sancov_merger.py {}",
-            dir.display(),
-            String::from_utf8_lossy(&option)
+impl LeftOut {
+    fn report(&self) {
+        not_understood(self.tree.gaps().not_understood);
+        let mut reasons = self.tree.withheld_by_host();
+        reasons.sort_by_key(|(_, tests)| Reverse(*tests));
+        let others = reasons.split_off(if self.is_verbose {
+            reasons.len()
+        } else {
+            reasons.len().min(1)
+        });
+        let more: u64 = others.iter().map(|(_, tests)| tests).sum();
+        let more = clause(
+            "; and ",
+            (more > 0).then_some(more),
+            " for other reasons, which -v names",
         );
+        for (reason, tests) in reasons {
+            let tests = counted(tests, "test");
+            notice!("runner: warning: skipped {tests}: {reason}{more}");
+        }
+        if let Some(dir) = &self.coverage_dir {
+            let option = [b"--coverage-dir=", dir.as_os_str().as_encoded_bytes()].concat();
+            let option = shell_words::word(flotilla_os::os_string(option));
+            notice!(
+                "runner: coverage is in {}; to merge it: tools/sanitizers/sancov_merger.py {}",
+                dir.display(),
+                String::from_utf8_lossy(&option)
+            );
+        }
     }
 }
 
 /// Prints how many parts of a tree were not understood, if any.
 pub fn not_understood(parts: usize) {
     let message = match parts {
-        0 => None,
-        1 => Some("1 part of this tree was not understood: see the warning.".to_owned()),
-        many => Some(format!(
-            "{many} parts of this tree were not understood: see the warnings."
-        )),
+        0 => return,
+        1 => "1 part of this tree was not understood: see the warning.".to_owned(),
+        many => format!("{many} parts of this tree were not understood: see the warnings."),
     };
-    if let Some(message) = message {
-        Console::monochrome().line(&message);
-    }
+    Console::monochrome().line(&message);
 }
 
 /// The message for a selector without tests: `no test matches 'mjsunit/marc'; did you mean 'mjsunit/mark'?`
 pub fn no_test(unmatched: &Unmatched) -> String {
     let Unmatched { selector, nearest } = unmatched;
-    let hint = clause("; did you mean '", nearest.as_ref(), "'?");
+    let hint = hint(nearest.as_deref());
     format!("no test matches '{selector}'{hint}")
 }
 
@@ -323,21 +322,22 @@ fn missing_data(root: &ReadRoot, test_root: &Path, wanted: impl Fn(&str) -> bool
     }
     let deps = root.text("DEPS").unwrap_or_default();
     // Older trees get this data from a bucket, newer ones from a repository: report only the one that applies.
-    let does_not_apply = |data: &&&Data| match data.place {
-        "wasm-js/tests" => !test_root.join("wasm-js/tests.tar.gz.sha1").is_file(),
-        "wasm-js/data" => test_root.join("wasm-js/tests.tar.gz.sha1").is_file(),
-        "test262/harness" => !deps.contains("test/test262/harness"),
-        _ => false,
-    };
-    let lacking = |data: &Data| Lacking {
-        suite: data.suite(),
-        line: how_to_fetch(data, root, test_root, &deps),
-    };
-    absent
-        .iter()
-        .filter(|data| !does_not_apply(data))
-        .map(|data| lacking(data))
-        .collect()
+    let mut lacking = Vec::new();
+    for data in absent {
+        let does_not_apply = match data.place {
+            "wasm-js/tests" => !test_root.join("wasm-js/tests.tar.gz.sha1").is_file(),
+            "wasm-js/data" => test_root.join("wasm-js/tests.tar.gz.sha1").is_file(),
+            "test262/harness" => !deps.contains("test/test262/harness"),
+            _ => false,
+        };
+        if !does_not_apply {
+            lacking.push(Lacking {
+                suite: data.suite(),
+                line: how_to_fetch(data, root, test_root, &deps),
+            });
+        }
+    }
+    lacking
 }
 
 fn how_to_fetch(data: &Data, root: &Path, test_root: &Path, deps: &str) -> String {

@@ -161,7 +161,10 @@ impl Block {
 
     /// Returns the message, and what supports it: the source or the difference, the frames, and the output.
     fn evidence<'a>(&self, context: &Context, console: &'a Console) -> Lines<'a> {
-        let mut lines = Lines::new(console);
+        let mut lines = Lines {
+            console,
+            text: String::new(),
+        };
         let attempt = &self.attempt;
         let Reason { place, message } = self.reason();
         let Some(output) = &attempt.output else {
@@ -363,14 +366,7 @@ struct Lines<'a> {
     text: String,
 }
 
-impl<'a> Lines<'a> {
-    fn new(console: &'a Console) -> Self {
-        Self {
-            console,
-            text: String::new(),
-        }
-    }
-
+impl Lines<'_> {
     /// Adds a line, broken between words where the terminal ends.
     fn add(&mut self, indent: &str, style: Style, line: &str) {
         for row in self.console.wrapped(indent, line).lines() {

@@ -161,17 +161,14 @@ impl Blocks {
     /// Whether a block would be printed now, however many failures there are.
     fn is_in_sample(&self, held: &Held) -> bool {
         let has_room = self.shown.len() < SAMPLED_CAUSES;
-        !self.has_shown_verdict(held) || (has_room && !self.has_shown(&held.cause))
+        let is_new_cause = self.shown.iter().all(|(_, cause)| *cause != held.cause);
+        !self.has_shown_verdict(held) || (has_room && is_new_cause)
     }
 
     fn has_shown_verdict(&self, held: &Held) -> bool {
         self.shown
             .iter()
             .any(|(verdict, _)| *verdict == held.block.verdict)
-    }
-
-    fn has_shown(&self, cause: &str) -> bool {
-        self.shown.iter().any(|(_, shown)| shown == cause)
     }
 
     fn end(&mut self, console: &Console) -> String {

@@ -12,7 +12,7 @@ use flotilla_messages::{Asked, Event, EventKind, Reporter, RunStats, RunStatus, 
 
 use crate::console::blocks::Blocks;
 use crate::results::summary::stop_announcement;
-use crate::text::format::{clock, seconds};
+use crate::text::format::{clause, clock, seconds};
 use crate::text::printable::printable;
 use crate::text::stream::Console;
 
@@ -93,10 +93,7 @@ fn answer_to_key(asked: &Asked, event: &Event) -> String {
 }
 
 fn placed(test: &RunningTest) -> String {
-    match test.place.peer() {
-        Some(peer) => format!("{} on {peer}", test.name),
-        None => test.name.to_string(),
-    }
+    format!("{}{}", test.name, clause(" on ", test.place.peer(), ""))
 }
 
 /// Returns the last lines of an output. What it contains cannot forge other lines or act on the terminal.
@@ -138,23 +135,14 @@ impl Sending {
     /// Formats `sending inputs to 10.0.0.7: 12 of 40 MB`, or a line for several peers. `None` if no transfer is in
     /// progress.
     pub fn line(&self) -> Option<String> {
-        let (sent, total) = self
-            .peers
-            .values()
-            .fold((0, 0), |(sent, total), (more, of)| {
-                (sent + more, total + of)
-            });
+        let sent: u64 = self.peers.values().map(|(sent, _)| sent).sum();
+        let total: u64 = self.peers.values().map(|(_, total)| total).sum();
         let amount = format!("{} of {} MB", sent / 1_000_000, total.div_ceil(1_000_000));
-        match self.peers.first_key_value() {
-            None => None,
-            Some((peer, _)) if self.peers.len() == 1 => {
-                Some(format!("sending inputs to {peer}: {amount}"))
-            }
-            Some(_) => Some(format!(
-                "sending inputs to {} peers: {amount}",
-                self.peers.len()
-            )),
-        }
+        let (first, _) = self.peers.first_key_value()?;
+        Some(match self.peers.len() {
+            1 => format!("sending inputs to {first}: {amount}"),
+            many => format!("sending inputs to {many} peers: {amount}"),
+        })
     }
 }
 

@@ -7,9 +7,7 @@
 
 use std::time::Duration;
 
-use flotilla_messages::{
-    Event, EventKind, Outcome, Reporter, RunStatus, RunningTest, TestReport, Verdict,
-};
+use flotilla_messages::{Event, EventKind, Outcome, Reporter, RunStatus, RunningTest, TestReport};
 
 use super::message;
 use crate::console::styles::{self, Sending};
@@ -67,8 +65,7 @@ impl Compact {
 
     /// Returns the text that erases the status line.
     fn clear(&mut self) -> String {
-        let shown = std::mem::take(&mut self.shown);
-        match shown {
+        match std::mem::take(&mut self.shown) {
             0 => String::new(),
             _ if self.console.color() => "\x1b[1K\r".into(),
             shown => format!("\r{}\r", " ".repeat(shown)),
@@ -254,20 +251,16 @@ impl Reporter for Verbose {
 /// pass. A test that skipped itself has its reason, and the processes that a test left behind are named. A test that ran
 /// several times has all attempts, as in V8 since 9.3: `mjsunit/a default: FAIL PASS`.
 fn verbose_line(report: &TestReport) -> String {
-    let verdict = match (report.verdict(), report.earlier.is_empty()) {
-        (
-            Verdict {
-                outcome: Outcome::Pass,
-                as_expected: true,
-            },
-            true,
-        ) => "pass".to_owned(),
-        _ => report
-            .attempts()
-            .map(|attempt| attempt.verdict().as_str())
-            .collect::<Vec<_>>()
-            .join(" "),
-    };
+    let verdict =
+        if report.outcome == Outcome::Pass && report.as_expected && report.earlier.is_empty() {
+            "pass".to_owned()
+        } else {
+            report
+                .attempts()
+                .map(|attempt| attempt.verdict().as_str())
+                .collect::<Vec<_>>()
+                .join(" ")
+        };
     let place = clause(" (on ", report.place.peer(), ")");
     let reason = clause(": ", report.skip_reason(), "");
     let left = clause("; left behind: ", report.leftovers(), "");

@@ -215,14 +215,9 @@ impl Scorer {
 
     /// Creates a scorer for Node's tests, or for the Web Platform Tests.
     pub fn without_features(lookup: Lookup, scoring: Scoring) -> Self {
-        Self {
-            lookup,
-            proposed: Vec::new(),
-            scores: Scores {
-                scoring,
-                ..Scores::default()
-            },
-        }
+        let mut scorer = Self::new(lookup, Vec::new());
+        scorer.scores.scoring = scoring;
+        scorer
     }
 
     /// Creates the scorer for a recorded run; `None` if its tests have no labels.

@@ -265,25 +265,14 @@ impl StartForm {
 
 impl From<StartForm> for RunHeader {
     fn from(form: StartForm) -> Self {
-        let StartForm {
-            format: _,
-            run: _,
-            builds,
-            rounds,
-            shuffle,
-            name_part,
-            forecast,
-            unused_rules,
-            local_only,
-        } = form;
         Self {
-            builds: each(builds),
-            rounds: rounds.map(Into::into),
-            shuffle,
-            name_part,
-            forecast: forecast.map(Into::into),
-            unused_rules,
-            local_only,
+            builds: each(form.builds),
+            rounds: form.rounds.map(Into::into),
+            shuffle: form.shuffle,
+            name_part: form.name_part,
+            forecast: form.forecast.map(Into::into),
+            unused_rules: form.unused_rules,
+            local_only: form.local_only,
         }
     }
 }

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use flotilla_messages::case::{BUILTIN, COMPILED, HARNESS};
 use flotilla_messages::{
-    Arg, Captured, ChangedInputs, Comparison, Diagnosis, Exit, Expectation, Judge, Labels,
-    LeftBehind, MarkedFlaky, Memory, Output, Part, PeerNews, PeerPart, Placement, Priority,
-    ProcessSetup, Program, Recipe, RunningTest, SourceExcerpt, Stacks, Subtest, SubtestStatus,
-    Subtests, TestCase, TestName, TestReport, Times, Warmth, Why,
+    Arg, Captured, ChangedInputs, Comparison, Diagnosis, Exit, Expectation, Labels, LeftBehind,
+    MarkedFlaky, Memory, Output, Part, PeerNews, PeerPart, Placement, Priority, ProcessSetup,
+    Program, Recipe, RunningTest, SourceExcerpt, Stacks, Subtest, SubtestStatus, Subtests,
+    TestCase, TestName, TestReport, Times, Warmth, Why,
 };
 
 use super::{
@@ -113,16 +113,13 @@ impl PlacedForm {
         }: Placement,
         name: TestName,
     ) -> Self {
-        let key = test.into();
-        let test = name.into();
-        let peer = peer_of(place);
         let form = Self {
-            key,
-            test,
+            key: test.into(),
+            test: name.into(),
             position,
             attempt,
             cause: why.word().into(),
-            peer,
+            peer: peer_of(place),
             ..Self::default()
         };
         match why {
@@ -215,20 +212,12 @@ impl From<RunningTest> for SlowForm {
 }
 
 impl From<SlowForm> for RunningTest {
-    fn from(
-        SlowForm {
-            test,
-            since_ns,
-            timeout_ns,
-            peer,
-        }: SlowForm,
-    ) -> Self {
-        let [since, timeout] = [since_ns, timeout_ns].map(Duration::from_nanos);
+    fn from(form: SlowForm) -> Self {
         Self {
-            name: test.into(),
-            place: place_of(peer),
-            since,
-            timeout,
+            name: form.test.into(),
+            place: place_of(form.peer),
+            since: Duration::from_nanos(form.since_ns),
+            timeout: Duration::from_nanos(form.timeout_ns),
         }
     }
 }
@@ -899,10 +888,8 @@ impl CaseForm {
         let outcomes = self.outcomes.iter().map(|word| outcome_of(word)).collect();
         let excused = self.excused.iter().map(|word| outcome_of(word)).collect();
         TestCase {
-            name,
             id,
             prefix,
-            program,
             args,
             relative_paths: self.relative_paths,
             recipe,
@@ -910,7 +897,6 @@ impl CaseForm {
                 .map(|(name, value)| (name.into(), value.into()))
                 .collect(),
             unset_env: self.unset_env,
-            timeout: Duration::from_nanos(self.timeout_ns),
             expectation: Expectation {
                 outcomes,
                 reason: self.rule,
@@ -922,10 +908,6 @@ impl CaseForm {
             retries: self.retries,
             variant_flags: self.variant_flags,
             random_seed: self.random_seed,
-            term_grace: None,
-            judge: Judge::ExitCode,
-            expected_file: None,
-            setup: None,
             process: self.needs_runner.then(|| {
                 Box::new(ProcessSetup {
                     fresh_dir: true,
@@ -934,10 +916,7 @@ impl CaseForm {
             }),
             serial: self.serial,
             marked_flaky: self.marked_flaky.then_some(MarkedFlaky { excused }),
-            warm: None,
-            service: None,
-            reason_patterns: Vec::new(),
-            earlier_attempts: 0,
+            ..TestCase::new(name, program, Duration::from_nanos(self.timeout_ns))
         }
     }
 }
