@@ -82,7 +82,7 @@ fn run_parsed(
     match parsed {
         Ok(matches) => {
             start_logging();
-            commands::run(name, &matches, environment)
+            commands::exit_code(commands::run(name, &matches, environment))
         }
         Err(error) if name == "run" && error.kind() == ErrorKind::DisplayHelp => {
             help::of_run(words, &error)

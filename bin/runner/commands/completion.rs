@@ -8,10 +8,9 @@ use clap_complete::engine::{
     ArgValueCompleter, CompletionCandidate, PathCompleter, ValueCompleter,
 };
 use flotilla_run::plan::TreeSetup;
-use flotilla_suites::{Host, Options, Shell, SuiteOptions, Tree, Wanted};
+use flotilla_suites::{Host, Options, Shell, Tree, Wanted};
 
 use super::history::HistoryView;
-use crate::runner::args::tree::TreeArgs;
 use crate::runner::args::{Args, value_among};
 use crate::runner::resolve::{Mode, current_environment, resolve};
 
@@ -62,30 +61,18 @@ fn options() -> Option<Options> {
         .skip(1)
         .cloned()
         .collect();
-    let tree = TreeArgs {
-        root: value_among(&words, "--root").map(Into::into),
-        ..TreeArgs::default()
-    };
-    let request = resolve(
-        &Args {
-            tree,
-            ..Args::default()
-        },
-        &Mode::Inquiry,
-        &environment,
-        &|_| (),
-    )
-    .ok()?;
-    Some(Options {
-        lists: true, // Completion runs outside any sandbox, so it writes nothing.
-        cache: None, // The names do not depend on the engine, which would have to be probed.
-        shell: Shell::FromTree,
-        suites: SuiteOptions {
-            host: None,
-            ..TreeSetup::new(&request).ok()?.options.suites
-        },
-        ..TreeSetup::new(&request).ok()?.options
-    })
+    let mut args = Args::default();
+    args.tree.root = value_among(&words, "--root").map(Into::into);
+    let request = resolve(&args, &Mode::Inquiry, &environment, &|_| ()).ok()?;
+
+    let mut options = TreeSetup::new(&request).ok()?.options;
+    options.lists = true;
+    // Completion runs outside any sandbox, so it writes nothing.
+    options.cache = None;
+    // The names do not depend on the engine, which would have to be probed.
+    options.shell = Shell::FromTree;
+    options.suites.host = None;
+    Some(options)
 }
 
 /// Returns the suites and groups, or else the names of tests up to the next slash.

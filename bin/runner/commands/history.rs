@@ -147,10 +147,11 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
             unknown.join(", ")
         )));
     }
+    let limit = if n == 0 { usize::MAX } else { n };
     let text = if json {
-        printable_json(&as_json(views[0], &all, n))
+        printable_json(&as_json(views[0], &all, limit))
     } else {
-        as_text(&views, &all, n)
+        as_text(&views, &all, limit)
     };
     print(&text)?;
     Ok(ExitCode::Success)
@@ -171,9 +172,9 @@ fn chooses_configuration(args: &Args, request: &Request) -> bool {
     let settings = &args.settings;
     let builds = &settings.builds;
     let names = [
-        &settings.builds.arch,
-        &settings.builds.mode,
-        &settings.builds.shell,
+        &builds.arch,
+        &builds.mode,
+        &builds.shell,
         &settings.invocation.command_prefix,
         &builds.arch_and_mode,
     ];
@@ -222,7 +223,7 @@ fn sorted(what: HistoryView, all: &[KeptTest]) -> Vec<&KeptTest> {
     kept
 }
 
-fn as_text(views: &[HistoryView], all: &[(String, Vec<KeptTest>)], n: usize) -> String {
+fn as_text(views: &[HistoryView], all: &[(String, Vec<KeptTest>)], limit: usize) -> String {
     let mut text = String::new();
     for (configuration, kept) in all {
         text.push_str(&format!("{}:\n", heading(configuration, all)));
@@ -238,13 +239,13 @@ fn as_text(views: &[HistoryView], all: &[(String, Vec<KeptTest>)], n: usize) -> 
             } else if views.len() > 1 {
                 text.push_str(&format!("  {title}:\n"));
             }
-            for one in kept.iter().take(limit(n)) {
+            for one in kept.iter().take(limit) {
                 text.push_str(&format!("  {}\n", line(*what, one)));
             }
-            if kept.len() > limit(n) {
+            if kept.len() > limit {
                 text.push_str(&format!(
                     "  ... and {} more (-n 0: all)\n",
-                    kept.len() - limit(n)
+                    kept.len() - limit
                 ));
             }
         }
@@ -273,16 +274,12 @@ fn heading(configuration: &str, all: &[(String, Vec<KeptTest>)]) -> String {
     shown.join(" ")
 }
 
-fn limit(n: usize) -> usize {
-    if n == 0 { usize::MAX } else { n }
-}
-
 fn line(what: HistoryView, test: &KeptTest) -> String {
     let record = &test.record;
-    let name = match &test.variation {
-        none if none.is_empty() => typed(IdParts::new(&test.id).path).into_owned(),
-        variation => format!("{} ({variation})", typed(IdParts::new(&test.id).path)),
-    };
+    let mut name = typed(IdParts::new(&test.id).path).into_owned();
+    if !test.variation.is_empty() {
+        name += &format!(" ({})", test.variation);
+    }
     let unexpected = if record.last.as_expected {
         ""
     } else {
@@ -371,14 +368,16 @@ struct Shown<'a> {
     last_flaky: Option<String>,
 }
 
-fn as_json(what: HistoryView, all: &[(String, Vec<KeptTest>)], n: usize) -> String {
+fn as_json(what: HistoryView, all: &[(String, Vec<KeptTest>)], limit: usize) -> String {
     let utc = |seconds: u64| {
-        let some = (seconds > 0).then_some(seconds)?;
-        Some(time(some)?.to_rfc3339_opts(SecondsFormat::Secs, true))
+        if seconds == 0 {
+            return None;
+        }
+        Some(time(seconds)?.to_rfc3339_opts(SecondsFormat::Secs, true))
     };
     let mut shown = Vec::new();
     for (configuration, kept) in all {
-        for test in sorted(what, kept).into_iter().take(limit(n)) {
+        for test in sorted(what, kept).into_iter().take(limit) {
             let KeptTest { id, record, .. } = test;
             shown.push(Shown {
                 configuration,
@@ -403,9 +402,7 @@ fn as_json(what: HistoryView, all: &[(String, Vec<KeptTest>)], n: usize) -> Stri
         }
     }
     // Cannot fail: numbers and strings only.
-    let mut text = serde_json::to_string(&shown).unwrap_or_default();
-    text.push('\n');
-    text
+    serde_json::to_string(&shown).unwrap_or_default() + "\n"
 }
 
 #[cfg(test)]

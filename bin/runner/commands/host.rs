@@ -9,12 +9,11 @@ use flotilla_report::terminal::Color;
 use flotilla_report::{Console, Style};
 use flotilla_run::Intent;
 use flotilla_run::plan::TreeSetup;
-use flotilla_run::request::{Builds, Environment, Invocation};
-use flotilla_suites::{Host, OpenError, Options, ShellProbe, SuiteOptions};
+use flotilla_run::request::Environment;
+use flotilla_suites::{Host, OpenError, Options, ShellProbe};
 
 use super::error::CommandError;
 use super::output::{create, print};
-use crate::runner::args::settings::Settings;
 use crate::runner::args::tree::SandboxArgs;
 use crate::runner::args::{self, from_matches};
 use crate::runner::resolve::{Mode, Refusal, ResolveError, resolve, tell};
@@ -49,36 +48,27 @@ enum HostCommand {
     /// List the shipped hosts
     List,
     /// Print a shipped host. Your own file can build on it with `extends = "KIND"`
-    Show(ShowArgs),
+    Show {
+        /// The host's name. That of node explains every key.
+        #[arg(default_value = "node")]
+        kind: String,
+    },
     /// Probe a shell, and write the result as a host file to improve
-    Init(InitArgs),
+    Init {
+        #[command(flatten)]
+        engine: EngineArgs,
+        /// The file to write. It must not exist.
+        #[arg(short, long, value_name = "FILE", default_value = "host.toml")]
+        output: PathBuf,
+    },
     /// Show which parts of test262's host interface work on a shell
-    Check(CheckArgs),
-}
-
-#[derive(Debug, Args)]
-struct ShowArgs {
-    /// The host's name. That of node explains every key.
-    #[arg(default_value = "node")]
-    kind: String,
-}
-
-#[derive(Debug, Args)]
-struct InitArgs {
-    #[command(flatten)]
-    engine: EngineArgs,
-    /// The file to write. It must not exist.
-    #[arg(short, long, value_name = "FILE", default_value = "host.toml")]
-    output: PathBuf,
-}
-
-#[derive(Debug, Args)]
-struct CheckArgs {
-    #[command(flatten)]
-    engine: EngineArgs,
-    /// The host to check [default: the one that a run would use].
-    #[arg(long, value_name = "KIND|FILE")]
-    host: Option<String>,
+    Check {
+        #[command(flatten)]
+        engine: EngineArgs,
+        /// The host to check [default: the one that a run would use].
+        #[arg(long, value_name = "KIND|FILE")]
+        host: Option<String>,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -101,25 +91,10 @@ impl EngineArgs {
         host: Option<String>,
         environment: &Environment,
     ) -> Result<Options, CommandError> {
-        let settings = Settings {
-            builds: Builds {
-                shell: self.program.or(self.shell),
-                ..Builds::default()
-            },
-            invocation: Invocation {
-                extra_flags: self.extra_flags,
-                ..Invocation::default()
-            },
-            suites: SuiteOptions {
-                host,
-                ..SuiteOptions::default()
-            },
-            ..Settings::default()
-        };
-        let mut args = args::Args {
-            settings,
-            ..args::Args::default()
-        };
+        let mut args = args::Args::default();
+        args.settings.builds.shell = self.program.or(self.shell);
+        args.settings.invocation.extra_flags = self.extra_flags;
+        args.settings.suites.host = host;
         let mut resolved = resolve(&args, &Mode::Inquiry, environment, &tell);
         if let Err(Refusal {
             error: ResolveError::NoRoot { .. },
@@ -155,9 +130,7 @@ pub fn command() -> Command {
 /// Runs the command. Returns the exit code.
 pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode, CommandError> {
     let HostCli { command, .. } = from_matches(matches);
-    let text_of = |kind: &str| {
-        Host::text_of(kind).map_err(|error| CommandError::from(OpenError::from(error)))
-    };
+    let text_of = |kind: &str| Host::text_of(kind).map_err(OpenError::from);
     match command.unwrap_or(HostCommand::List) {
         HostCommand::List => {
             for kind in Host::kinds() {
@@ -170,20 +143,20 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
                 print(&format!("{kind:13} {}\n", about.trim_end_matches('.')))?;
             }
         }
-        HostCommand::Show(args) => print(&text_of(&args.kind)?)?,
-        HostCommand::Init(args) => {
-            let options = args.engine.options(None, environment)?;
+        HostCommand::Show { kind } => print(&text_of(&kind)?)?,
+        HostCommand::Init { engine, output } => {
+            let options = engine.options(None, environment)?;
             if environment.sandbox.is_some() {
                 let root = options.root.clone().without_writes_through_links();
-                root.destination(&args.output).check()?;
+                root.destination(&output).check()?;
             }
-            create(&args.output, &ShellProbe::host_file(options)?)?;
-            let path = args.output.display();
+            create(&output, &ShellProbe::host_file(options)?)?;
+            let path = output.display();
             print(&format!(
                 "Wrote {path}. To use it: --host {path}, or host = \"{path}\" in runner.toml.\n"
             ))?;
         }
-        HostCommand::Check(args) => return check(args.engine.options(args.host, environment)?),
+        HostCommand::Check { engine, host } => return check(engine.options(host, environment)?),
     }
     Ok(ExitCode::Success)
 }

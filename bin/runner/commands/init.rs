@@ -20,7 +20,7 @@ use walkdir::WalkDir;
 use super::error::CommandError;
 use super::host::host_file;
 use super::output::{create, print};
-use crate::runner::args::tree::{SandboxArgs, TreeArgs};
+use crate::runner::args::tree::SandboxArgs;
 use crate::runner::args::{Args, from_matches};
 use crate::runner::resolve::{Mode, resolve};
 
@@ -90,20 +90,9 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     if Path::new(SETTINGS_FILE).symlink_metadata().is_ok() {
         return Err(CommandError::Exists(SETTINGS_FILE.into()));
     }
-    let tree = TreeArgs {
-        root: Some(root.clone()),
-        ..TreeArgs::default()
-    };
-    let own = resolve(
-        &Args {
-            tree,
-            ..Args::default()
-        },
-        &Mode::Inquiry,
-        environment,
-        &|_| (),
-    )?
-    .subject;
+    let mut args = Args::default();
+    args.tree.root = Some(root.clone());
+    let own = resolve(&args, &Mode::Inquiry, environment, &|_| ())?.subject;
     project.has_users_test262 =
         own.suites.test262.is_some() && project.test262.is_none() && project.gtest.is_empty();
     // The environment and the user's own settings name an engine too.

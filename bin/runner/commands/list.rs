@@ -11,8 +11,8 @@ use std::thread;
 use clap::{ArgAction, ArgMatches, Command, CommandFactory};
 use flotilla_messages::name::typed;
 use flotilla_messages::{
-    Arg, CaseId, Cases, ExitCode, Forecast, Judge, NodeJudge, ProcessSetup, RunHeader, Skip,
-    TestCase, history_key,
+    Arg, CaseId, Cases, ExitCode, Forecast, Judge, NodeJudge, ProcessSetup, RunHeader, TestCase,
+    history_key,
 };
 use flotilla_options::heading;
 use flotilla_report::printable::{for_stdout, printable};
@@ -48,12 +48,9 @@ pub fn command() -> Command {
 
 /// Returns the options of a run that the command line of `runner list` stands for.
 pub fn args(matches: &ArgMatches) -> Args {
-    let args: Args = from_matches(matches);
+    let mut args: Args = from_matches(matches);
     if matches.get_flag("json") {
-        return Args {
-            list_format: Some(ListFormat::Json),
-            ..args
-        };
+        args.list_format = Some(ListFormat::Json);
     }
     args
 }
@@ -100,13 +97,13 @@ pub fn main(listing: Listing, request: &Request) -> Result<ExitCode, CommandErro
 }
 
 /// One line of `--list-format json`.
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 struct ListedTest<'a> {
     suite: &'a str,
     name: &'a str,
     variant: Option<&'a str>,
     argv: Vec<Cow<'a, str>>,
-    env: &'a BTreeMap<String, String>,
+    env: Cow<'a, BTreeMap<String, String>>,
     timeout: f64,
     expected: Vec<&'static str>,
     slow: bool,
@@ -339,93 +336,63 @@ fn text(
 }
 
 fn json(tree: &Products, listed: &Listed, out: &mut impl Write) -> io::Result<()> {
-    let none = BTreeMap::new();
     let skipped = match &listed.skipped {
         None => Skipped::No(false),
-        Some(Skip {
-            rule,
-            condition,
-            place,
-            reason,
-            ..
-        }) => Skipped::By {
-            rule,
-            condition,
-            file: place.as_ref().map(|(file, _)| file.as_path()),
-            line: place.as_ref().map(|(_, line)| *line),
-            reason: reason.as_deref(),
+        Some(skip) => Skipped::By {
+            rule: &skip.rule,
+            condition: &skip.condition,
+            file: skip.place.as_ref().map(|(file, _)| file.as_path()),
+            line: skip.place.as_ref().map(|(_, line)| *line),
+            reason: skip.reason.as_deref(),
         },
     };
-    match tree.listed_case(listed.id) {
-        Ok(case) => write(
-            &ListedTest {
-                skipped,
-                heavy: listed.heavy,
-                ..line(&case)
-            },
-            out,
-        ),
-        Err(unrunnable) => write(
-            &ListedTest {
-                suite: &unrunnable.name.suite,
-                name: &unrunnable.name.name,
-                variant: Some(&unrunnable.name.variant)
-                    .filter(|v| !v.is_empty())
-                    .map(String::as_str),
-                argv: Vec::new(),
-                env: &none,
-                timeout: 0.0,
-                expected: Vec::new(),
-                slow: false,
-                heavy: listed.heavy,
-                of_node: None,
-                skipped,
-                id: &unrunnable.id,
-                judge: None,
-                expected_file: None,
-                reason: None,
-                doubt: None,
-                error: Some(&unrunnable.reason),
-            },
-            out,
-        ),
+    let case = tree.listed_case(listed.id);
+    let (name, id) = match &case {
+        Ok(case) => (&case.name, &case.id),
+        Err(unrunnable) => (&unrunnable.name, &unrunnable.id),
+    };
+    let mut line = ListedTest {
+        suite: &name.suite,
+        name: &name.name,
+        // A test that is skipped before it gets variants has none.
+        variant: Some(name.variant.as_str()).filter(|variant| !variant.is_empty()),
+        heavy: listed.heavy,
+        skipped,
+        id,
+        ..ListedTest::default()
+    };
+    match &case {
+        Ok(case) => line.describe(case),
+        Err(unrunnable) => line.error = Some(&unrunnable.reason),
     }
+
+    serde_json::to_writer(&mut *out, &line)?;
+    out.write_all(b"\n")
 }
 
-fn line(case: &TestCase) -> ListedTest<'_> {
-    ListedTest {
-        suite: &case.name.suite,
-        name: &case.name.name,
-        // A test that is skipped before it gets variants has none.
-        variant: Some(case.name.variant.as_str()).filter(|variant| !variant.is_empty()),
-        argv: case.relative_words().collect(),
-        env: &case.env,
-        timeout: case.timeout.as_secs_f64(),
-        expected: case
-            .expectation
-            .outcomes
-            .iter()
-            .map(|outcome| outcome.as_str())
-            .collect(),
-        slow: case.slow,
-        heavy: false,
-        of_node: case
+impl<'a> ListedTest<'a> {
+    /// Fills in the fields that only a runnable test has.
+    fn describe(&mut self, case: &'a TestCase) {
+        self.argv = case.relative_words().collect();
+        self.env = Cow::Borrowed(&case.env);
+        self.timeout = case.timeout.as_secs_f64();
+        self.expected = case.expectation.words();
+        self.slow = case.slow;
+        self.of_node = case
             .process
             .as_deref()
-            .map(|process| NodeDetails::new(case, process)),
-        skipped: Skipped::No(false),
-        id: &case.id,
-        judge: Some(Judged::new(&case.judge)),
-        expected_file: case.expected_file.as_ref().map(Arg::relative),
-        reason: case.expectation.reason.as_deref(),
-        doubt: case.expectation.doubt.as_deref(),
-        error: None,
+            .map(|process| NodeDetails::new(case, process));
+        self.judge = Some(Judged::new(&case.judge));
+        self.expected_file = case.expected_file.as_ref().map(Arg::relative);
+        self.reason = case.expectation.reason.as_deref();
+        self.doubt = case.expectation.doubt.as_deref();
     }
 }
 
-fn write(line: &ListedTest<'_>, out: &mut impl Write) -> io::Result<()> {
-    serde_json::to_writer(&mut *out, line)?;
-    out.write_all(b"\n")
+impl Default for Skipped<'_> {
+    fn default() -> Self {
+        Self::No(false)
+    }
 }
 
 /// Prints only what `--report` and `--warn-unused` found: as text, or as one JSON object.

@@ -63,11 +63,7 @@ fn command_with<A: clap::Args>(name: &str) -> Command {
 }
 
 /// Runs one of [`SUBCOMMANDS`] with the values of its command line. Returns the exit code.
-pub fn run(name: &str, matches: &ArgMatches, environment: &Environment) -> ExitCode {
-    exit_code(dispatch(name, matches, environment))
-}
-
-fn dispatch(
+pub fn run(
     name: &str,
     matches: &ArgMatches,
     environment: &Environment,

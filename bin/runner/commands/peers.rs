@@ -59,12 +59,10 @@ fn table(rows: &[ExecutorRow]) -> String {
             " ".repeat(width.saturating_sub(name.width()))
         )
     };
-    let lines = rows.iter().map(|row| {
+    let mut text = line("MACHINE", "THROUGH", "USED", "DETAILS");
+    for row in rows {
         let used = if row.is_used { "yes" } else { "no" };
-        line(&row.name, row.by, used, &row.details)
-    });
-    [line("MACHINE", "THROUGH", "USED", "DETAILS")]
-        .into_iter()
-        .chain(lines)
-        .collect()
+        text += &line(&row.name, row.by, used, &row.details);
+    }
+    text
 }

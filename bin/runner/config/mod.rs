@@ -11,7 +11,7 @@ use flotilla_messages::{System, with_bytes_shown};
 use flotilla_options::{Declares, all, paths};
 use flotilla_os::PathExt;
 use flotilla_run::request::{BUILTIN, RemoteUrl, expanded};
-use flotilla_suites::{SETTINGS_FILE, SuiteOptions, guide};
+use flotilla_suites::{SETTINGS_FILE, guide};
 use serde::Deserialize;
 use serde::de::Error as _;
 use toml::{Table, Value};
@@ -222,7 +222,7 @@ fn host_in(dir: &Path, host: String) -> Result<String, ConfigError> {
     let is_kind = flotilla_suites::Host::is_kind(&host) || flotilla_suites::Runtime::is_kind(&host);
     let file = dir.join(&host);
     if !is_kind && file.is_file() {
-        text("host", std::path::absolute(&file).unwrap_or(file))
+        text("host", absolute(file))
     } else {
         Ok(host)
     }
@@ -244,14 +244,10 @@ fn file_layers(sources: &Sources<'_>, profile: Option<&str>) -> Result<Vec<Table
         .as_mut()
         .filter(|user| user.settings.contains_key("test262"))
     {
-        let SuiteOptions {
-            gtest,
-            test_root,
-            wpt,
-            ..
-        } = &sources.options.suites;
+        let given = &sources.options.suites;
         let has_suites = guide(sources.root).is_some() || tree.as_ref().is_some_and(names_suites);
-        if has_suites || !gtest.is_empty() || test_root.is_some() || wpt.is_some() {
+        if has_suites || !given.gtest.is_empty() || given.test_root.is_some() || given.wpt.is_some()
+        {
             user.settings.remove("test262");
         }
     }
@@ -337,7 +333,7 @@ fn make_absolute(value: &mut Value) {
         Value::Array(values) => values.iter_mut().for_each(make_absolute),
         Value::String(text) => {
             let path = paths::path(text.clone()).unwrap_or_default();
-            *text = paths::text(&std::path::absolute(&path).unwrap_or(path));
+            *text = paths::text(&absolute(path));
         }
         _ => {}
     }
@@ -357,6 +353,10 @@ fn section(table: Table) -> Table {
     Table::from_iter([(SECTION.to_owned(), Value::Table(table))])
 }
 
+fn absolute(path: PathBuf) -> PathBuf {
+    std::path::absolute(&path).unwrap_or(path)
+}
+
 /// Checks one layer.
 fn check(table: Table) -> Result<(), toml::de::Error> {
     let Sections { runner } = Sections::deserialize(table)?;
@@ -368,7 +368,6 @@ fn check(table: Table) -> Result<(), toml::de::Error> {
 /// # Errors
 /// [`ConfigError::Path`]
 fn from_here(mut settings: Settings) -> Result<Settings, ConfigError> {
-    let absolute = |path: PathBuf| std::path::absolute(&path).unwrap_or(path);
     for dir in [&mut settings.suites.test262, &mut settings.suites.wpt]
         .into_iter()
         .flatten()
@@ -392,12 +391,11 @@ fn from_here(mut settings: Settings) -> Result<Settings, ConfigError> {
 }
 
 fn text(option: &'static str, path: PathBuf) -> Result<String, ConfigError> {
-    let shown = |path: OsString| with_bytes_shown(path.as_encoded_bytes()).into_owned();
     path.into_os_string()
         .into_string()
         .map_err(|path| ConfigError::Path {
             option,
-            path: shown(path),
+            path: with_bytes_shown(path.as_encoded_bytes()).into_owned(),
         })
 }
 

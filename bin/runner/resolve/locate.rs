@@ -19,6 +19,7 @@ use crate::runner::args::Args;
 use crate::runner::config::{self, owner};
 
 /// The tree that a command line is about.
+#[derive(Default)]
 pub struct Located {
     /// The root, without links.
     pub root: PathBuf,
@@ -30,19 +31,6 @@ pub struct Located {
     pub gtest: Vec<PathBuf>,
     /// The checkout of test262 that TESTS lead into, if that is a suite of a project.
     pub test262: Option<PathBuf>,
-}
-
-impl Located {
-    /// Takes a directory for the root without looking at it.
-    pub fn assumed(root: PathBuf) -> Self {
-        Self {
-            root,
-            is_named: false,
-            tests: Vec::new(),
-            gtest: Vec::new(),
-            test262: None,
-        }
-    }
 }
 
 /// Finds the root: as given, else above the current directory. If the command line names suites, the current directory does

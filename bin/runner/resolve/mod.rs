@@ -25,7 +25,7 @@ pub use self::groups::github_step;
 use self::locate::{Located, locate};
 pub use self::mode::{Listing, Mode};
 use super::args::Args;
-use super::config::{self, RunnerConfig, Sources, UserFile};
+use super::config::{self, Sources, UserFile};
 
 /// A command line that is refused.
 #[derive(Debug)]
@@ -34,12 +34,6 @@ pub struct Refusal {
     pub error: ResolveError,
     /// What is known of the request. Its reports must say that the run could not start.
     pub request: Box<Request>,
-}
-
-impl From<Refusal> for ResolveError {
-    fn from(refusal: Refusal) -> Self {
-        refusal.error
-    }
 }
 
 /// Returns the request of a command line. `tell` gets each line that the user should read about the settings.
@@ -58,21 +52,16 @@ pub fn resolve(
     let config = config::load(&sources).map_err(|error| {
         unconfigured(error.into(), args, mode, environment, Some(&located.root))
     })?;
-    let RunnerConfig {
-        settings,
-        configured,
-        ..
-    } = &config;
     let given = Given {
         args,
-        settings,
+        settings: &config.settings,
         located: &located,
         mode,
         environment,
     };
     let without_options = Given {
         args: &Args::default(),
-        settings: configured,
+        settings: &config.configured,
         mode: &Mode::Once,
         ..given
     };
@@ -136,7 +125,11 @@ fn unconfigured(
     let dir = root
         .or(environment.here.as_deref())
         .unwrap_or(Path::new("."));
-    let located = Located::assumed(dir.to_owned());
+    // The directory is treated as the root without being examined.
+    let located = Located {
+        root: dir.to_owned(),
+        ..Located::default()
+    };
     let sources = Sources {
         file: false,
         profile: None,

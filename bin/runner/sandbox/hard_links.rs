@@ -37,9 +37,9 @@ pub fn check(checkout: &Path) -> Result<(), SandboxError> {
         let found = map_in_parallel(&level, threads, |_, dir| read(dir, dir == checkout));
         level.clear();
         for entries in found {
-            let mut entries = entries?;
-            level.append(&mut entries.directories);
-            linked.append(&mut entries.linked);
+            let entries = entries?;
+            level.extend(entries.directories);
+            linked.extend(entries.linked);
         }
     }
 

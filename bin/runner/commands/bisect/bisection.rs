@@ -104,8 +104,8 @@ impl Bisection<'_> {
         self.pinned = Pinned::new(&files?, &top, &self.checkout.tracked_files()?);
         self.checkout.remember_untracked(&self.pinned)?;
         self.checkout.pin(&self.pinned)?;
-        if !self.pinned.doubtful().is_empty() {
-            let files = listed(self.pinned.doubtful(), &top);
+        if !self.pinned.doubtful.is_empty() {
+            let files = listed(&self.pinned.doubtful, &top);
             say(&format!(
                 "  kept in all commits as a part of the tests, unless --shell names it: {files}"
             ));
@@ -150,7 +150,7 @@ impl Bisection<'_> {
             return Err(BisectError::TooRare(rate));
         }
         self.question.drop_rare_symptoms();
-        for symptom in self.question.symptoms() {
+        for symptom in &self.question.symptoms {
             say(&format!("  {}: {}", symptom.test, symptom.failure));
         }
         Ok(())
@@ -166,8 +166,8 @@ impl Bisection<'_> {
         let question = self.question.clone();
         let pinned = self.pinned.clone();
         let mut finding = self.judge_leaving_out(commit, runs)?;
-        if finding.test().is_some() && !pinned.doubtful().is_empty() {
-            let files = listed(pinned.doubtful(), self.checkout.top());
+        if finding.test().is_some() && !pinned.doubtful.is_empty() {
+            let files = listed(&pinned.doubtful, self.checkout.top());
             say(&format!(
                 "Checking it again, with these as a part of the engine: {files}"
             ));
@@ -206,15 +206,13 @@ impl Bisection<'_> {
             say(
                 "The build makes the tests. Searching again, with their sources in place before each build.",
             );
-            answer = match self.search_if_good(good)? {
-                Some(answer) => answer,
-                None => {
-                    return Err(BisectError::NotGood {
-                        revision: self.history.title(good)?,
-                        finding: "today's tests do not pass there".to_owned(),
-                    });
-                }
+            let Some(again) = self.search_if_good(good)? else {
+                return Err(BisectError::NotGood {
+                    revision: self.history.title(good)?,
+                    finding: "today's tests do not pass there".to_owned(),
+                });
             };
+            answer = again;
         }
 
         let mut suspects = answer.commits().to_vec();
@@ -287,7 +285,7 @@ impl Bisection<'_> {
 
     /// Searches again if the history changes files that were taken for tests, but are as likely to be the engine.
     fn search_with_ambiguous_engine(&mut self, good: &str) -> Result<Option<Answer>, BisectError> {
-        let ambiguous = self.pinned.ambiguous();
+        let ambiguous = &self.pinned.ambiguous;
         if ambiguous.is_empty() {
             return Ok(None);
         }
@@ -403,7 +401,7 @@ impl Bisection<'_> {
         self.tester.check_signal()?;
         let signal = || self.tester.signal();
         self.build
-            .run(self.checkout.here()?, self.pinned.built(), &signal)
+            .run(self.checkout.here()?, &self.pinned.built, &signal)
     }
 
     /// Runs each test of the question `runs` times, or until one fails.

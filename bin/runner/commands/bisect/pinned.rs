@@ -46,13 +46,15 @@ pub struct Pinned {
     /// The tests' own files, their harness and the settings.
     files: BTreeSet<PathBuf>,
     /// What the tests need outside of their directories, and may be either a harness or an engine that is not compiled.
-    doubtful: BTreeSet<PathBuf>,
-    /// Those of `doubtful` that are as likely to be either, because nothing declares them a part of the tests.
-    ambiguous: BTreeSet<PathBuf>,
-    /// The untracked files that the commands of tests name. Most likely the build makes them.
-    built: BTreeSet<PathBuf>,
-    /// The untracked copies of tests and harnesses that the tests run instead of the tracked originals.
-    copies: BTreeSet<PathBuf>,
+    pub doubtful: BTreeSet<PathBuf>,
+    /// Those of `doubtful` that are as likely to be either, because nothing declares them a part of the tests. An answer
+    /// must not depend on them.
+    pub ambiguous: BTreeSet<PathBuf>,
+    /// The untracked files that the commands of tests name, such as the engine. Most likely the build makes them.
+    pub built: BTreeSet<PathBuf>,
+    /// The untracked copies of tests and harnesses that the tests run instead of the tracked originals. They must stay
+    /// as the build of the starting commit made them.
+    pub copies: BTreeSet<PathBuf>,
     /// The paths that these built files name. A submodule that has one of them is a library of the engine.
     named_by_engine: BTreeSet<PathBuf>,
     /// The engine, which is not pinned wherever it is.
@@ -204,26 +206,6 @@ impl Pinned {
                 self.doubtful.insert(path);
             }
         }
-    }
-
-    /// Returns what is pinned although it may be a part of the engine.
-    pub fn doubtful(&self) -> &BTreeSet<PathBuf> {
-        &self.doubtful
-    }
-
-    /// Returns those of the [doubtful](Self::doubtful) files on which an answer must not depend.
-    pub fn ambiguous(&self) -> &BTreeSet<PathBuf> {
-        &self.ambiguous
-    }
-
-    /// Returns the untracked files that the commands of tests name, such as the engine.
-    pub fn built(&self) -> &BTreeSet<PathBuf> {
-        &self.built
-    }
-
-    /// Returns the untracked copies of tests and harnesses, which must stay as the build of the starting commit made them.
-    pub fn copies(&self) -> &BTreeSet<PathBuf> {
-        &self.copies
     }
 
     /// Returns the same files without the [doubtful](Self::doubtful) ones.

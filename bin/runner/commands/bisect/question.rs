@@ -1,6 +1,6 @@
 //! The question of a bisection: which tests fail at the starting commit, in which way, and how often.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use flotilla_messages::{Failure, Likeness};
@@ -107,7 +107,8 @@ impl Symptom {
 pub struct Question {
     /// Whether all failures of a test count as the same (`--any-failure`).
     takes_any_failure: bool,
-    symptoms: Vec<Symptom>,
+    /// The ways in which the tests fail.
+    pub symptoms: Vec<Symptom>,
     /// The number of runs of each test at the starting commit.
     runs: u32,
 }
@@ -162,17 +163,10 @@ impl Question {
         self.takes_any_failure || !(symptom.is_steady && symptom.failure.has_other_hints(failure))
     }
 
-    /// Returns the ways in which the tests fail.
-    pub fn symptoms(&self) -> &[Symptom] {
-        &self.symptoms
-    }
-
     /// Returns the names of the tests that fail, in order.
     pub fn tests(&self) -> Vec<String> {
-        let mut tests: Vec<String> = self.symptoms.iter().map(|own| own.test.clone()).collect();
-        tests.sort();
-        tests.dedup();
-        tests
+        let tests: BTreeSet<String> = self.symptoms.iter().map(|own| own.test.clone()).collect();
+        Vec::from_iter(tests)
     }
 
     /// Returns the rate of the most frequent symptom, which decides how long the measuring goes on.

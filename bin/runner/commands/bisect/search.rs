@@ -39,7 +39,7 @@ struct Commit {
 }
 
 /// The commits between a good one and the starting commit, which is bad.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Search {
     /// Parents come before their children, so the starting commit is the last one.
     commits: Vec<Commit>,
@@ -49,10 +49,7 @@ pub struct Search {
 impl Search {
     /// Reads what `git rev-list --topo-order --reverse --parents GOOD..START` prints: on each line a commit and its parents.
     pub fn new(listing: &str, good: &str) -> Self {
-        let mut search = Self {
-            commits: Vec::new(),
-            indices: HashMap::new(),
-        };
+        let mut search = Self::default();
         for line in listing.lines() {
             let mut ids = line.split(' ');
             let id = ids.next().unwrap_or_default();

@@ -5,12 +5,12 @@ mod records;
 mod replay;
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use chrono::{DateTime, SecondsFormat, Utc};
 use clap::{ArgMatches, Args, Command, CommandFactory, Parser, Subcommand};
 use flotilla_messages::untrusted::{NAME, SHORT};
-use flotilla_messages::{ExitCode, Summary, shell_words, untrusted_text};
+use flotilla_messages::{ExitCode, shell_words, untrusted_text};
 use flotilla_report::diff::{Difference, Results};
 use flotilla_report::printable::{on_one_line, printable_json};
 use flotilla_report::record::{
@@ -60,7 +60,11 @@ struct RunsCli {
 #[derive(Debug, Subcommand)]
 enum RunsCommand {
     /// List the recorded runs: when, what, where, and their verdicts
-    List(ListArgs),
+    List {
+        /// Print a JSON array instead of text.
+        #[arg(long)]
+        json: bool,
+    },
     /// Show a run again, or write its reports
     Replay(Box<ReplayArgs>),
     /// Write a run as one HTML page: failures, timeline, slowest tests, changes
@@ -70,11 +74,26 @@ enum RunsCommand {
     /// Compare the results of two runs, as runner diff does
     Diff(DiffArgs),
     /// Write a run to a zip file
-    Export(ExportArgs),
+    Export {
+        /// The run: its number, last or last~N.
+        #[arg(default_value_t)]
+        run: RunRef,
+        /// The file to write [default: run-N.zip].
+        #[arg(value_name = "FILE.zip")]
+        file: Option<PathBuf>,
+    },
     /// Import a run from a file
-    Import(ImportArgs),
+    Import {
+        /// An exported run, or an event log.
+        #[arg(value_name = "FILE")]
+        log: PathBuf,
+    },
     /// Merge shards, or the runs of a matrix of configurations, into one recorded run
-    Merge(MergeArgs),
+    Merge {
+        /// Runs of the same commit. Those with the same --label are the shards of one configuration.
+        #[arg(value_name = "RUN", required = true)]
+        runs: Vec<RunRef>,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -90,30 +109,6 @@ struct DiffArgs {
     json: bool,
 }
 
-#[derive(Debug, Args)]
-struct ExportArgs {
-    /// The run: its number, last or last~N.
-    #[arg(default_value_t)]
-    run: RunRef,
-    /// The file to write [default: run-N.zip].
-    #[arg(value_name = "FILE.zip")]
-    file: Option<PathBuf>,
-}
-
-#[derive(Debug, Args)]
-struct ImportArgs {
-    /// An exported run, or an event log.
-    #[arg(value_name = "FILE")]
-    log: PathBuf,
-}
-
-#[derive(Debug, Args)]
-struct MergeArgs {
-    /// Runs of the same commit. Those with the same --label are the shards of one configuration.
-    #[arg(value_name = "RUN", required = true)]
-    runs: Vec<RunRef>,
-}
-
 /// Returns the command line of `runner runs`.
 pub fn command() -> Command {
     RunsCli::command().mut_args(|arg| arg.global(true))
@@ -123,15 +118,15 @@ pub fn command() -> Command {
 pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode, CommandError> {
     let RunsCli { command, place, .. } = from_matches(matches);
     let place = Records::new(place, environment);
-    match command.unwrap_or(RunsCommand::List(ListArgs { json: false })) {
-        RunsCommand::List(args) => list(&place, &args),
+    match command.unwrap_or(RunsCommand::List { json: false }) {
+        RunsCommand::List { json } => list(&place, json),
         RunsCommand::Replay(args) => replay(&place, &args),
         RunsCommand::Report(args) => report(&place, &args),
         RunsCommand::Trace(args) => trace(&place, &args),
         RunsCommand::Diff(args) => compare(&place, &args),
-        RunsCommand::Export(args) => export(&place, &args),
-        RunsCommand::Import(args) => import(&place, args),
-        RunsCommand::Merge(args) => merge(&place, &args),
+        RunsCommand::Export { run, file } => export(&place, &run, file.as_deref()),
+        RunsCommand::Import { log } => import(&place, log),
+        RunsCommand::Merge { runs } => merge(&place, &runs),
     }
 }
 
@@ -167,12 +162,12 @@ pub fn print_difference(old: &Results, new: &Results, json: bool) -> ExitCode {
     } else {
         Console::monochrome().fitted(4, &difference.text())
     };
-    if let Err(error) = print(&text) {
-        // A closed pipe is not an error; anything else is, such as a full disk.
-        if error.kind() != io::ErrorKind::BrokenPipe {
-            notice!("runner: cannot write the differences: {error}");
-            return ExitCode::Broken;
-        }
+    // A closed pipe is not an error; anything else is, such as a full disk.
+    if let Err(error) = print(&text)
+        && error.kind() != io::ErrorKind::BrokenPipe
+    {
+        notice!("runner: cannot write the differences: {error}");
+        return ExitCode::Broken;
     }
     if !difference.newly_failing.is_empty() {
         return ExitCode::Failed;
@@ -184,8 +179,8 @@ pub fn print_difference(old: &Results, new: &Results, json: bool) -> ExitCode {
     }
 }
 
-fn export(place: &Records, args: &ExportArgs) -> Result<ExitCode, CommandError> {
-    let (mut reader, path) = place.open_with_output(&args.run, args.file.as_deref(), "zip")?;
+fn export(place: &Records, run: &RunRef, file: Option<&Path>) -> Result<ExitCode, CommandError> {
+    let (mut reader, path) = place.open_with_output(run, file, "zip")?;
     let number = reader
         .number()
         .ok_or_else(|| CommandError::NotRecorded(reader.name()))?;
@@ -197,8 +192,8 @@ fn export(place: &Records, args: &ExportArgs) -> Result<ExitCode, CommandError> 
     write_file(place, &path, |file| file.write_private(&zip))
 }
 
-fn import(place: &Records, args: ImportArgs) -> Result<ExitCode, CommandError> {
-    let mut reader = place.open(&RunRef::File(args.log))?;
+fn import(place: &Records, log: PathBuf) -> Result<ExitCode, CommandError> {
+    let mut reader = place.open(&RunRef::File(log))?;
     let number = record::import(&place.store()?, &mut reader)?;
     let cut = if reader.state() == RunState::Cut {
         " It was killed, or its log is truncated."
@@ -209,9 +204,8 @@ fn import(place: &Records, args: ImportArgs) -> Result<ExitCode, CommandError> {
     Ok(ExitCode::Success)
 }
 
-fn merge(place: &Records, args: &MergeArgs) -> Result<ExitCode, CommandError> {
-    let parts = args
-        .runs
+fn merge(place: &Records, runs: &[RunRef]) -> Result<ExitCode, CommandError> {
+    let parts = runs
         .iter()
         .map(|run| place.open(run))
         .collect::<Result<_, _>>()?;
@@ -236,15 +230,8 @@ fn merge(place: &Records, args: &MergeArgs) -> Result<ExitCode, CommandError> {
     Ok(INCOMPLETE)
 }
 
-#[derive(Debug, Args)]
-pub struct ListArgs {
-    /// Print a JSON array instead of text.
-    #[arg(long)]
-    json: bool,
-}
-
 /// Prints the recorded runs, the latest one last. One that cannot be read is only a warning.
-pub fn list(place: &Records, args: &ListArgs) -> Result<ExitCode, CommandError> {
+pub fn list(place: &Records, json: bool) -> Result<ExitCode, CommandError> {
     let store = place.store()?;
     let read = |number| {
         ListedRun::read(&store, number).inspect_err(|error| notice!("runner: warning: {error}"))
@@ -255,18 +242,14 @@ pub fn list(place: &Records, args: &ListArgs) -> Result<ExitCode, CommandError> 
             "runner: not in a test tree, so only imported runs are listed; name a tree with --root"
         );
     }
-    if args.json {
+    if json {
         let all: Value = runs.iter().map(ListedRun::json).collect();
         print(&printable_json(&format!("{all:#}\n")))?;
     } else if runs.is_empty() {
         Console::monochrome().line("No recorded runs.");
     } else {
-        Console::monochrome().write(
-            runs.iter()
-                .map(ListedRun::text)
-                .collect::<String>()
-                .as_bytes(),
-        );
+        let text: String = runs.iter().map(ListedRun::text).collect();
+        Console::monochrome().write(text.as_bytes());
     }
     Ok(ExitCode::Success)
 }
@@ -313,15 +296,11 @@ impl ListedRun {
         } = self;
         let started = format::time(self.started);
         // The end of a run that has none is made up, and its reason says nothing.
-        let stopped = if self.state == RunState::Finished {
-            end.summary.stopped
-        } else {
-            None
-        };
-        let counts = summary_line(&Summary {
-            stopped,
-            ..end.summary
-        });
+        let mut summary = end.summary;
+        if self.state != RunState::Finished {
+            summary.stopped = None;
+        }
+        let counts = summary_line(&summary);
         let peers = match &end.peers[..] {
             [] => String::new(),
             [peer] => format!(" and {}", untrusted_text(peer, NAME)),

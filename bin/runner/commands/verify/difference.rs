@@ -67,12 +67,11 @@ impl TestDifference {
 
     /// Returns what `runner` and what the tree's runner would do, in this order.
     pub fn sides(&self) -> [String; 2] {
-        let command = |words: &[String]| command_line(words);
         match self {
             Self::OnlyOurs => ["runs it".into(), "does not run it".into()],
             Self::OnlyTheirs(reason) => [reason.clone(), "runs it".into()],
             Self::Repeated => ["runs it once".into(), "runs it again".into()],
-            Self::Arguments { ours, theirs } => [command(ours), command(theirs)],
+            Self::Arguments { ours, theirs } => [ours, theirs].map(command_line),
             Self::Variable { ours, theirs, .. } => {
                 [ours, theirs].map(|value| value.clone().unwrap_or_else(|| "not set".into()))
             }
@@ -216,12 +215,7 @@ impl<'a> Conditions<'a> {
 
     /// Returns what [`OwnTest::facts`] are for the tree's runner.
     fn facts(&self, case: &TestCase) -> Vec<(&'static str, Value)> {
-        let mut outcomes: Vec<&str> = case
-            .expectation
-            .outcomes
-            .iter()
-            .map(|outcome| outcome.as_str())
-            .collect();
+        let mut outcomes = case.expectation.words();
         outcomes.sort_unstable();
         let mut facts = vec![
             (TIME_LIMIT, json!(case.timeout.as_secs_f64())),
@@ -350,10 +344,9 @@ fn intention_in_command(
         .then_some("--shell and --shell-dir choose the program")
 }
 
-fn words(options: &str) -> Vec<String> {
+fn words(options: &str) -> Vec<&str> {
     options
         .split([':', ' '])
         .filter(|word| !word.is_empty())
-        .map(String::from)
         .collect()
 }

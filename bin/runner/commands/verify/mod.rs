@@ -115,13 +115,11 @@ impl Comparison<'_> {
         for own in listing.tests() {
             let own = own?;
             self.findings.unjudged += u64::from(!own.facts.contains_key(EXPECTED_FILE));
-            let key = (own.name.clone(), own.variant.clone());
+            let mut key = (own.name.clone(), own.variant.clone());
             // A test that is skipped before it gets variants is listed without one.
-            let key = if ours.contains_key(&key) {
-                key
-            } else {
-                (key.0, String::new())
-            };
+            if !ours.contains_key(&key) {
+                key.1.clear();
+            }
             let namesakes = ours
                 .get_mut(&key)
                 .map(Vec::as_mut_slice)

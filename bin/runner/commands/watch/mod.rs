@@ -66,7 +66,7 @@ pub fn main(args: &Args, first: &Request, tell: &dyn Fn(String)) -> ExitCode {
             return error.exit_code();
         }
         let resolved = resolve(&chosen, &Mode::Watch, &first.environment, tell);
-        record = match resolved.map_err(ResolveError::from) {
+        record = match resolved {
             Ok(mut request) if request.subject.root == first.subject.root => {
                 request.outputs.opens_html = false;
                 round(&request, &context, &mut files)
@@ -77,7 +77,7 @@ pub fn main(args: &Args, first: &Request, tell: &dyn Fn(String)) -> ExitCode {
                 &context,
                 &files,
             ),
-            Err(error) => refused(&error, &context, &files),
+            Err(refusal) => refused(&refusal.error, &context, &files),
         };
     }
 }

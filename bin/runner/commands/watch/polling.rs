@@ -12,7 +12,7 @@
 //! rounds in a row, the tests seem to be the cause, and the user is told that no further round starts.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -327,9 +327,7 @@ fn content(path: &Path) -> Option<u64> {
 }
 
 fn hash(value: &impl Hash) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    value.hash(&mut hasher);
-    hasher.finish()
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(value)
 }
 
 fn stamp(path: &Path) -> Option<FileStamp> {

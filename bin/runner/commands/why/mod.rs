@@ -314,7 +314,7 @@ fn add_run(
 ) -> Result<(), CommandError> {
     let (mut results, machines) = records::search(reader, test)?;
     let earlier = records::earlier(all, reader, &results);
-    for finding in results.iter_mut() {
+    for finding in &mut results {
         finding.recall(&earlier);
     }
     answer.run = Some(records::label(reader));
@@ -369,7 +369,7 @@ fn cause_of_absence(
         if selects(text) == Some(true) {
             return Some(format!(
                 "it was left out by --exclude {}",
-                command_line(&[OsString::from(&text[0])])
+                command_line(text)
             ));
         }
     }

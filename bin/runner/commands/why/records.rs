@@ -42,11 +42,10 @@ pub fn mentions(store: &RecordStore, test: &AskedTest, notes: &mut Vec<String>) 
         let state = store
             .brief(number)
             .map_or(reader.state(), |_| RunState::Finished);
-        let configuration = reader.info().configuration.clone();
         Ok(Mention {
             number,
             state,
-            configuration,
+            configuration: reader.info().configuration.clone(),
             started: reader.started(),
             is_copy: is_copy(&reader),
             findings,

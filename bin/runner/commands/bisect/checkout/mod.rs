@@ -126,7 +126,7 @@ impl Checkout {
 
     /// Remembers the pinned files that the starting commit does not have, so that a later build cannot change them either.
     pub fn remember_untracked(&mut self, pinned: &Pinned) -> Result<(), BisectError> {
-        for path in pinned.copies() {
+        for path in &pinned.copies {
             if let Some(copy) = FileCopy::take_up_to(path, u64::MAX) {
                 self.untracked.push((path.clone(), copy));
             }
