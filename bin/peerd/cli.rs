@@ -48,18 +48,46 @@ pub enum Command {
     #[command(after_help = config::help())]
     Restart(RestartArgs),
     /// Stop taking tests from other machines, or take them again. Tests that are running may end.
-    Drain(DrainArgs),
+    Drain {
+        /// Whether to stop taking tests. After a restart, the daemon takes tests again.
+        #[arg(value_name = "STATE", default_value = "on")]
+        state: DrainState,
+    },
     /// Show the end of the log.
-    Log(LogArgs),
+    Log {
+        /// Number of lines to show.
+        #[arg(short = 'n', long, value_name = "N", default_value_t = 20)]
+        lines: usize,
+
+        /// Keep printing new lines until Ctrl-C.
+        #[arg(short, long)]
+        follow: bool,
+    },
     /// Print this machine's fingerprint.
     Fingerprint,
     /// Pair this machine with others: run this on each of them at the same time and compare the codes.
-    Pair(PairArgs),
+    Pair {
+        /// Pair only with this machine, given by name, fingerprint or address. Across networks, it must be the address.
+        #[arg(value_name = "HOST")]
+        host: Option<String>,
+    },
     /// Trust a machine's key, and the keys that this machine approves. Asks first if the key was revoked.
     #[command(alias = "trust")]
-    Approve(ApproveArgs),
+    Approve {
+        /// Fingerprint of a machine that `peerd status` lists, or at least its first 16 digits; or a PEM file with a public key.
+        #[arg(value_name = "FINGERPRINT|FILE")]
+        key: PathBuf,
+
+        /// Do not ask, even if this machine or a trusted one has revoked the key.
+        #[arg(long)]
+        force: bool,
+    },
     /// Stop trusting a key, and block it even if others approve it.
-    Revoke(RevokeArgs),
+    Revoke {
+        /// Name of a trusted machine as in `peerd status`; or the fingerprint of the key, or a unique prefix of at least 6 digits.
+        #[arg(value_name = "NAME|FINGERPRINT")]
+        key: String,
+    },
     /// Show everything known about other machines, such as who trusts whom through which keys. Also works without the daemon.
     Peers(PeersArgs),
     /// Show the daemon and its peers: which are usable, and what to do about the others.
@@ -121,14 +149,6 @@ pub struct RestartArgs {
     pub serve: ServeArgs,
 }
 
-/// `peerd drain`.
-#[derive(Debug, Args)]
-pub struct DrainArgs {
-    /// Whether to stop taking tests. After a restart, the daemon takes tests again.
-    #[arg(value_name = "STATE", default_value = "on")]
-    pub state: DrainState,
-}
-
 /// The argument of `peerd drain`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum DrainState {
@@ -136,46 +156,6 @@ pub enum DrainState {
     On,
     /// Take tests again.
     Off,
-}
-
-/// `peerd log`.
-#[derive(Debug, Args)]
-pub struct LogArgs {
-    /// Number of lines to show.
-    #[arg(short = 'n', long, value_name = "N", default_value_t = 20)]
-    pub lines: usize,
-
-    /// Keep printing new lines until Ctrl-C.
-    #[arg(short, long)]
-    pub follow: bool,
-}
-
-/// `peerd pair`.
-#[derive(Debug, Args)]
-pub struct PairArgs {
-    /// Pair only with this machine, given by name, fingerprint or address. Across networks, it must be the address.
-    #[arg(value_name = "HOST")]
-    pub host: Option<String>,
-}
-
-/// `peerd approve`.
-#[derive(Debug, Args)]
-pub struct ApproveArgs {
-    /// Fingerprint of a machine that `peerd status` lists, or at least its first 16 digits; or a PEM file with a public key.
-    #[arg(value_name = "FINGERPRINT|FILE")]
-    pub key: PathBuf,
-
-    /// Do not ask, even if this machine or a trusted one has revoked the key.
-    #[arg(long)]
-    pub force: bool,
-}
-
-/// `peerd revoke`.
-#[derive(Debug, Args)]
-pub struct RevokeArgs {
-    /// Name of a trusted machine as in `peerd status`; or the fingerprint of the key, or a unique prefix of at least 6 digits.
-    #[arg(value_name = "NAME|FINGERPRINT")]
-    pub key: String,
 }
 
 /// `peerd peers`.

@@ -16,6 +16,7 @@ use flotilla_messages::port::local::{Answer, Question};
 use flotilla_messages::{ExitCode, Fingerprint};
 use flotilla_net::Endpoint;
 use flotilla_net::trust::identity::{Home, HomeError, Identity, Ports};
+use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 
 use crate::peerd::cli::ServeArgs;
@@ -92,7 +93,7 @@ fn check_start(home: &Home, settings: &config::Settings, held: Ports) -> Result<
 
 /// Begins or ends draining.
 pub fn drain(home: &Home, on: bool) -> Result<(), CommandError> {
-    let daemon = Online::find(home)?.ok_or(CommandError::NotRunning)?;
+    let daemon = Online::require(home)?;
     daemon.ask(async |client| {
         client
             .ask(Question::Drain { on })
@@ -185,12 +186,12 @@ fn terminate(home: &Home, pid: u32) -> Result<(), StopError> {
     let named = i32::try_from(pid)
         .ok()
         .and_then(Pid::from_raw)
-        .ok_or(failed(rustix::io::Errno::SRCH))?;
+        .ok_or(failed(Errno::SRCH))?;
     // The process is opened first, and only then found to be the daemon. If the daemon ended in between and its pid was
     // given away, the signal would go to the ended process, which is harmless.
     let process = match pidfd_open(named, PidfdFlags::empty()) {
-        Err(rustix::io::Errno::SRCH) if home.daemon()? != Some(pid) => return Ok(()),
-        Err(rustix::io::Errno::SRCH) => return Err(StopError::Elsewhere { pid }),
+        Err(Errno::SRCH) if home.daemon()? != Some(pid) => return Ok(()),
+        Err(Errno::SRCH) => return Err(StopError::Elsewhere { pid }),
         opened => opened.map_err(failed)?,
     };
     let held = home.held_by(pid);
@@ -202,7 +203,7 @@ fn terminate(home: &Home, pid: u32) -> Result<(), StopError> {
         return Err(StopError::Elsewhere { pid });
     }
     match pidfd_send_signal(process, Signal::TERM) {
-        Err(rustix::io::Errno::SRCH) => Ok(()),
+        Err(Errno::SRCH) => Ok(()),
         sent => sent.map_err(failed),
     }
 }
@@ -282,22 +283,21 @@ pub fn launch(home: &Home, args: &ServeArgs) -> Result<Launched, LaunchError> {
         }
     };
     let has_messages = copy_result.recv_timeout(STDERR_TIMEOUT).unwrap_or(false);
-    match fingerprint_of_ready(&line, child.id()) {
-        Some(fingerprint) => Ok(Launched {
+    if let Some(fingerprint) = fingerprint_of_ready(&line, child.id()) {
+        return Ok(Launched {
             pid: child.id(),
             fingerprint: fingerprint.to_owned(),
-        }),
-        None => {
-            let status = child.wait()?;
-            // Any other end, such as a signal, has no message of its own.
-            let code = status.code().and_then(|code| u8::try_from(code).ok());
-            match code.map(ExitCode::from) {
-                Some(code @ (ExitCode::Failed | ExitCode::Usage)) if has_messages => {
-                    Err(LaunchError::Refused(code))
-                }
-                _ => Err(LaunchError::Ended(status)),
-            }
+        });
+    }
+
+    let status = child.wait()?;
+    // Any other end, such as a signal, has no message of its own.
+    let code = status.code().and_then(|code| u8::try_from(code).ok());
+    match code.map(ExitCode::from) {
+        Some(code @ (ExitCode::Failed | ExitCode::Usage)) if has_messages => {
+            Err(LaunchError::Refused(code))
         }
+        _ => Err(LaunchError::Ended(status)),
     }
 }
 
@@ -317,7 +317,7 @@ fn copy_to_stderr(mut errors: impl Read) -> bool {
     while let Ok(count @ 1..) = errors.read(&mut buffer) {
         any = true;
         // An error is ignored: the daemon's log has the messages too.
-        let _ = io::stderr().write_all(buffer.get(..count).unwrap_or_default());
+        let _ = io::stderr().write_all(&buffer[..count]);
     }
     any
 }

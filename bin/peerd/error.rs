@@ -19,7 +19,6 @@ use crate::options::ConfigError;
 use crate::peerd::control::LaunchError;
 use crate::peerd::logging::LogError;
 use crate::peerd::online::OnlineError;
-use crate::peerd::tail::TailError;
 use flotilla_net::host::HostError;
 
 /// How long an ending daemon waits for its links to close.
@@ -136,9 +135,9 @@ pub enum CommandError {
         "found damaged files, which the next run that needs them replaces; if this happens again, check the disk"
     )]
     Damaged,
-    /// The log cannot be shown.
-    #[error("{0}")]
-    Tail(TailError),
+    /// The log does not exist, or cannot be read.
+    #[error("cannot read {}: {}", .0.display(), .1)]
+    ReadLog(PathBuf, io::Error),
     /// Manual pages cannot be written.
     #[error(transparent)]
     Pages(PagesError),
@@ -150,15 +149,6 @@ pub enum CommandError {
 impl From<AskError> for CommandError {
     fn from(error: AskError) -> Self {
         Self::Online(error.into())
-    }
-}
-
-impl From<TailError> for CommandError {
-    fn from(error: TailError) -> Self {
-        match error {
-            TailError::Print(error) => Self::Print(error),
-            error => Self::Tail(error),
-        }
     }
 }
 

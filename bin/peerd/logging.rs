@@ -91,20 +91,19 @@ impl Logs {
     ) -> Result<Self, LogError> {
         let file = Arc::new(LogFile::open(path, u64::from(settings.limit.get()) << 20)?);
         let on = Arc::new(AtomicBool::new(true));
-        let mut to_file = dispatch(settings);
         let fixed_level = match terminal {
             Terminal::All => level_from_environment(),
             Terminal::Warnings => Some(LevelFilter::Warn),
         };
-        let mut to_terminal = fixed_level.map_or_else(
-            || dispatch(settings),
-            |level| fern::Dispatch::new().level(level),
-        );
-        to_file = to_file.chain({
+        let to_terminal = match fixed_level {
+            Some(level) => fern::Dispatch::new().level(level),
+            None => dispatch(settings),
+        };
+        let to_file = dispatch(settings).chain({
             let file = Arc::clone(&file);
             fern::Output::call(move |record| file.write(&record.args().to_string()))
         });
-        to_terminal = to_terminal.chain({
+        let to_terminal = to_terminal.chain({
             let on = Arc::clone(&on);
             fern::Output::call(move |record| {
                 if on.load(Ordering::Relaxed) {
@@ -295,21 +294,18 @@ fn in_one_order(outputs: fern::Dispatch) -> fern::Dispatch {
 
 /// A dispatch that filters by the configured levels.
 fn dispatch(settings: &config::Log) -> fern::Dispatch {
-    let all = fern::Dispatch::new().level(settings.level.filter());
+    let default = settings.level.filter();
+    let mut all = fern::Dispatch::new().level(default);
     // Any local user could fill the log with malformed requests for the page.
-    let all = all.level_for("actix_http", LevelFilter::Off);
-    let all = all.level_for(
-        "actix_server",
-        settings.level.filter().min(LevelFilter::Warn),
-    );
+    all = all.level_for("actix_http", LevelFilter::Off);
+    all = all.level_for("actix_server", default.min(LevelFilter::Warn));
     // The level of a crate does not apply to the separate parts in it.
-    let others = PARTS
-        .iter()
-        .filter(|path| !settings.levels.contains_key(last(path)));
-    let all = others.fold(all, |dispatch, path| {
-        dispatch.level_for(format!("{CRATES}{path}"), settings.level.filter())
-    });
-    settings.levels.iter().fold(all, |dispatch, (name, level)| {
+    for path in PARTS {
+        if !settings.levels.contains_key(last(path)) {
+            all = all.level_for(format!("{CRATES}{path}"), default);
+        }
+    }
+    for (name, level) in &settings.levels {
         let level = level.filter();
         let module = match PARTS.iter().find(|path| last(path) == name.as_str()) {
             Some(path) => format!("{CRATES}{path}"),
@@ -317,10 +313,9 @@ fn dispatch(settings: &config::Log) -> fern::Dispatch {
             None => format!("{CRATES}{name}"),
         };
         // A library's target begins with its own name.
-        dispatch
-            .level_for(name.clone(), level)
-            .level_for(module, level)
-    })
+        all = all.level_for(name.clone(), level).level_for(module, level);
+    }
+    all
 }
 
 fn last(path: &str) -> &str {
@@ -352,11 +347,9 @@ fn now() -> String {
 
 fn line(record: &Record<'_>) -> String {
     let level = record.level().as_str().to_ascii_lowercase();
-    let mut line = format!("{} {level:5} {}: ", now(), part(record.target()));
     // A second net: a name of a file in an error may have come from a peer.
-    line.push_str(&untrusted_text(record.args().to_string(), usize::MAX));
-    line.push('\n');
-    line
+    let text = untrusted_text(record.args().to_string(), usize::MAX);
+    format!("{} {level:5} {}: {text}\n", now(), part(record.target()))
 }
 
 #[cfg(test)]

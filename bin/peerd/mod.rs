@@ -98,13 +98,13 @@ fn run_command(home: &Home, command: Command) -> Result<(), CommandError> {
         Command::Run(run) => serve::run(home, &run.serve, run.background),
         Command::Stop(args) => control::stop(home, args.now),
         Command::Restart(args) => control::restart(home, &args.serve, args.stop.now),
-        Command::Drain(args) => control::drain(home, args.state == DrainState::On),
-        Command::Log(args) => print_log(home, args.lines, args.follow),
+        Command::Drain { state } => control::drain(home, state == DrainState::On),
+        Command::Log { lines, follow } => print_log(home, lines, follow),
         Command::Fingerprint => print(&format!("{}\n", home.identity()?.fingerprint())),
-        Command::Approve(args) => trust::approve(home, &args.key, args.force),
-        Command::Revoke(args) => trust::revoke(home, &args.key),
+        Command::Approve { key, force } => trust::approve(home, &key, force),
+        Command::Revoke { key } => trust::revoke(home, &key),
         Command::Peers(args) => trust::show_peers(home, &args),
-        Command::Pair(args) => pair::pair(home, args.host.as_deref()),
+        Command::Pair { host } => pair::pair(home, host.as_deref()),
         Command::Status(args) => trust::show_status(home, &args),
         Command::Top => top::top(home),
         Command::Web(args) => web::open_page(home, &args),
@@ -160,12 +160,12 @@ fn start(home: &Home, args: &ServeArgs) -> Result<(), CommandError> {
 fn print_log(home: &Home, lines: usize, follow: bool) -> Result<(), CommandError> {
     home.identity()?;
     let settings = config::current(home)?;
-    Ok(tail::tail(
+    tail::tail(
         &home.path().join(settings.log.file),
         lines,
         follow,
         &trust::names_of_keys(home),
-    )?)
+    )
 }
 
 /// Checks the store and the workspaces in this process, so that a daemon's jobs do not wait for it.
@@ -185,12 +185,13 @@ fn verify(home: &Home) -> Result<(), CommandError> {
 fn print_findings(what: &str, Findings { files, damaged }: &Findings) -> Result<(), CommandError> {
     let files = counted(files, "file");
     print(&format!("{what}: {files}, {} damaged\n", damaged.len()))?;
-    damaged.iter().try_for_each(|path| {
+    for path in damaged {
         print(&format!(
             "  {}\n",
             untrusted_text(path.display().to_string(), LONG)
-        ))
-    })
+        ))?;
+    }
+    Ok(())
 }
 
 /// Refuses to run as root, unless `--allow-root` was given.

@@ -10,6 +10,7 @@ use flotilla_messages::port::local::{Answer, Overview, PeerView, Question};
 use flotilla_net::Endpoint;
 use flotilla_net::trust::identity::{Home, HomeError, Identity};
 
+use crate::peerd::error::CommandError;
 use crate::peerd::trust::Changed;
 
 /// Why a request to the daemon failed.
@@ -70,6 +71,11 @@ impl Online {
         }))
     }
 
+    /// Like [`find`](Self::find), for commands that fail unless the daemon is running.
+    pub fn require(home: &Home) -> Result<Self, CommandError> {
+        Self::find(home)?.ok_or(CommandError::NotRunning)
+    }
+
     /// Connects to the daemon for as long as `asking` takes.
     pub fn ask<T, E: From<OnlineError>>(
         &self,
@@ -95,14 +101,9 @@ impl Online {
         self.ask(async |client| Ok((client.overview().await?, client.peers().await?)))
     }
 
-    /// Trusts this public key.
-    pub fn approve(&self, key: [u8; 32]) -> Result<Changed, OnlineError> {
-        self.ask(async |client| change(client, Question::Approve { key }).await)
-    }
-
-    /// Trusts a key that the daemon knows or whose machine it has heard.
-    pub fn approve_known(&self, key: Fingerprint) -> Result<Changed, OnlineError> {
-        self.ask(async |client| change(client, Question::ApproveKnown { key }).await)
+    /// Trusts the key of `question`: a public key, or one that the daemon knows or whose machine it has heard.
+    pub fn approve(&self, question: Question) -> Result<Changed, OnlineError> {
+        self.ask(async |client| change(client, question).await)
     }
 
     /// Withdraws trust from a key, and bars it. `named` has digits of its fingerprint, or the host name of a trusted

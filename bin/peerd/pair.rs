@@ -31,7 +31,7 @@ const MAX_LISTED: usize = 16;
 
 /// Pairs this machine with `host`, or with all on which `peerd pair` runs as well.
 pub fn pair(home: &Home, host: Option<&str>) -> Result<(), CommandError> {
-    let daemon = Online::find(home)?.ok_or(CommandError::NotRunning)?;
+    let daemon = Online::require(home)?;
     if !io::stdin().is_terminal() {
         return Err(CommandError::NoTerminal);
     }
@@ -179,16 +179,13 @@ impl Conversation {
 
     /// Says once what this machine waits for if it is paired with every machine in sight.
     async fn report_idle(&mut self, client: &mut Client) -> Result<(), CommandError> {
-        if self.idle_reported {
-            return Ok(());
+        if !self.idle_reported
+            && let Some(text) = idle(&client.peers().await?, self.with)
+        {
+            self.idle_reported = true;
+            print(&text)?;
         }
-        match idle(&client.peers().await?, self.with) {
-            Some(text) => {
-                self.idle_reported = true;
-                print(&text)
-            }
-            None => Ok(()),
-        }
+        Ok(())
     }
 
     fn show(&mut self, event: PairingEvent) -> Result<(), CommandError> {

@@ -101,11 +101,10 @@ async fn daemon_settings(settings: &config::Settings) -> Settings {
         for warning in warnings {
             log::warn!("{warning}");
         }
-        let capacity = settings.discovery.capacity.get();
         Some(UdpSettings {
             network: config::udp(&settings.discovery),
             static_peers,
-            capacity,
+            capacity: settings.discovery.capacity.get(),
         })
     } else {
         None

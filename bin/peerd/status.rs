@@ -105,23 +105,14 @@ impl<'a> From<&'a RefusalView> for Refusal<'a> {
 
 impl From<HeardView> for DiscoveryJson {
     fn from(heard: HeardView) -> Self {
-        let HeardView {
-            port,
-            shared_port,
-            good,
-            forged,
-            malformed,
-            dropped,
-            replayed,
-        } = heard;
         Self {
-            port: shared_port,
-            own_port: port,
-            good,
-            forged,
-            malformed,
-            dropped,
-            replayed,
+            port: heard.shared_port,
+            own_port: heard.port,
+            good: heard.good,
+            forged: heard.forged,
+            malformed: heard.malformed,
+            dropped: heard.dropped,
+            replayed: heard.replayed,
         }
     }
 }

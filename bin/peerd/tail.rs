@@ -2,33 +2,19 @@
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use flotilla_os::files::is_same_file;
 
+use crate::peerd::error::CommandError;
+
 /// How often to look for new lines.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How many bytes are read at a time.
 const BLOCK_BYTES: usize = 64 * 1024;
-
-/// Why the log cannot be shown.
-#[derive(Debug, thiserror::Error)]
-pub enum TailError {
-    /// The log does not exist, or cannot be read.
-    #[error("cannot read {}: {source}", path.display())]
-    Read {
-        /// The file.
-        path: PathBuf,
-        /// The system's error.
-        source: io::Error,
-    },
-    /// Standard output is closed or full.
-    #[error(transparent)]
-    Print(io::Error),
-}
 
 /// Prints the last `lines` lines. With `follow`, also prints new lines, until SIGINT or SIGTERM. Each text
 /// that `names` has first, such as a key, is replaced by its second.
@@ -37,11 +23,8 @@ pub fn tail(
     lines: usize,
     follow: bool,
     names: &[(String, String)],
-) -> Result<(), TailError> {
-    let failed = |source| TailError::Read {
-        path: path.to_owned(),
-        source,
-    };
+) -> Result<(), CommandError> {
+    let failed = |source| CommandError::ReadLog(path.to_owned(), source);
     let ended = Arc::new(AtomicBool::new(false));
     if follow {
         for signal in [signal_hook::consts::SIGINT, signal_hook::consts::SIGTERM] {
@@ -103,11 +86,12 @@ impl Tail {
     }
 
     /// Prints everything after the file position.
-    fn print(&mut self, out: &mut impl Write, names: &[(String, String)]) -> Result<(), TailError> {
-        let read = |source| TailError::Read {
-            path: PathBuf::from("the log"),
-            source,
-        };
+    fn print(
+        &mut self,
+        out: &mut impl Write,
+        names: &[(String, String)],
+    ) -> Result<(), CommandError> {
+        let read = |source| CommandError::ReadLog("the log".into(), source);
         let length = self.file.metadata().map_err(read)?.len();
         if length < self.file.stream_position().map_err(read)? {
             // The file was truncated.
@@ -120,10 +104,10 @@ impl Tail {
             for (key, name) in names {
                 line = line.replace(key, name);
             }
-            out.write_all(line.as_bytes()).map_err(TailError::Print)?;
+            out.write_all(line.as_bytes())?;
             bytes.clear();
         }
-        out.flush().map_err(TailError::Print)
+        Ok(out.flush()?)
     }
 }
 

@@ -39,7 +39,7 @@ enum TopNews {
 
 /// Shows the cluster until the user quits, or the daemon ends.
 pub fn top(home: &Home) -> Result<(), CommandError> {
-    let daemon = Online::find(home)?.ok_or(CommandError::NotRunning)?;
+    let daemon = Online::require(home)?;
     if !is_capable() || !io::stdin().is_terminal() {
         return Err(CommandError::NoScreen);
     }

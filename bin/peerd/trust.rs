@@ -10,11 +10,11 @@ use ed25519_dalek::VerifyingKey;
 use flotilla_daemon::registry::{PeerRecord, Viewpoint, view};
 use flotilla_messages::Fingerprint;
 use flotilla_messages::fingerprint::MIN_DIGITS_TO_APPROVE;
-use flotilla_messages::port::local::{Consequence, PeerView};
+use flotilla_messages::port::local::{Consequence, PeerView, Question};
 use flotilla_messages::untrusted::{NAME, untrusted_text};
 use flotilla_messages::wire::SUPPORTED_VERSIONS;
 use flotilla_net::trust::identity::{AddressBook, Home, Lock, public_key_file};
-use flotilla_net::trust::{Effect, Input, Ledger, Policy, consequences};
+use flotilla_net::trust::{Effect, Input, Ledger, consequences};
 use flotilla_os::unix_seconds;
 
 use crate::peerd::cli::{PeersArgs, StatusArgs};
@@ -32,24 +32,26 @@ pub fn approve(home: &Home, named: &Path, force: bool) -> Result<(), CommandErro
     let changed = match (Online::find(home)?, digits) {
         (Some(daemon), Some(digits)) => {
             let peers = daemon.peers()?;
-            let name = key_to_approve(digits, &peers)?;
-            confirm_if_revoked(name, &peers, force)?;
-            daemon.approve_known(name)?
+            let key = key_to_approve(digits, &peers)?;
+            confirm_if_revoked(key, &peers, force)?;
+            daemon.approve(Question::ApproveKnown { key })?
         }
         (Some(daemon), None) => {
             let peers = daemon.peers()?;
             refuse_name(&peers, named)?;
             let key = key_in(named)?;
             confirm_if_revoked(Fingerprint::from_key(&key), &peers, force)?;
-            daemon.approve(key.to_bytes())?
+            daemon.approve(Question::Approve {
+                key: key.to_bytes(),
+            })?
         }
         (None, digits) => {
-            let mut offline = Offline::open(home, policy(home)?)?;
+            let mut offline = Offline::open(home)?;
             let key = match digits {
                 Some(digits) => {
                     let name =
                         Fingerprint::resolve(digits, MIN_DIGITS_TO_APPROVE, offline.known())?;
-                    offline.key(&name).ok_or(CommandError::NoKey(name))?
+                    offline.ledger.key(&name).ok_or(CommandError::NoKey(name))?
                 }
                 None => key_in(named)?,
             };
@@ -57,7 +59,7 @@ pub fn approve(home: &Home, named: &Path, force: bool) -> Result<(), CommandErro
             offline.change(Fingerprint::from_key(&key), Input::Approve(key))?
         }
     };
-    print_change("approved", &changed)
+    print(&change_text("approved", &changed))
 }
 
 /// Asks whether a key is to be approved although it was revoked. Without a terminal, the answer is no.
@@ -128,12 +130,12 @@ pub fn revoke(home: &Home, named: &str) -> Result<(), CommandError> {
     let changed = match Online::find(home)? {
         Some(daemon) => daemon.revoke(named)?,
         None => {
-            let mut offline = Offline::open(home, policy(home)?)?;
+            let mut offline = Offline::open(home)?;
             let key = key_to_revoke(named, &offline.peers())?;
             offline.change(key, Input::Revoke(key))?
         }
     };
-    print_change("revoked", &changed)
+    print(&change_text("revoked", &changed))
 }
 
 /// Shows what is known of other machines.
@@ -148,24 +150,19 @@ pub fn show_peers(home: &Home, args: &PeersArgs) -> Result<(), CommandError> {
 
 /// Shows the daemon and its peers, once or until Ctrl-C.
 pub fn show_status(home: &Home, args: &StatusArgs) -> Result<(), CommandError> {
-    let StatusArgs {
-        json,
-        watch,
-        verbose,
-    } = *args;
     loop {
-        let daemon = Online::find(home)?.ok_or(CommandError::NotRunning)?;
+        let daemon = Online::require(home)?;
         let (overview, peers) = daemon.status()?;
         let web = home.ports()?.and_then(|ports| ports.web);
-        let mut text = if json {
+        let mut text = if args.json {
             status::json(&overview, web, &peers)
         } else {
-            status::text(&overview, web, &peers, SystemTime::now(), verbose)
+            status::text(&overview, web, &peers, SystemTime::now(), args.verbose)
         };
-        if !watch {
+        if !args.watch {
             return print(&text);
         }
-        if !json {
+        if !args.json {
             text.insert_str(0, status::separator());
         }
         print(&text)?;
@@ -177,7 +174,7 @@ pub fn show_status(home: &Home, args: &StatusArgs) -> Result<(), CommandError> {
 fn known_peers(home: &Home) -> Result<Vec<PeerView>, CommandError> {
     Ok(match Online::find(home)? {
         Some(daemon) => daemon.peers()?,
-        None => Offline::open(home, policy(home)?)?.peers(),
+        None => Offline::open(home)?.peers(),
     })
 }
 
@@ -198,16 +195,7 @@ pub fn names_of_keys(home: &Home) -> Vec<(String, String)> {
     named.collect()
 }
 
-/// The configured rules of transitive trust.
-fn policy(home: &Home) -> Result<Policy, CommandError> {
-    Ok(config::current(home)?.trust.policy())
-}
-
-/// Prints what was done, and the consequences for other keys.
-fn print_change(done: &str, changed: &Changed) -> Result<(), CommandError> {
-    print(&change_text(done, changed))
-}
-
+/// Describes what was done, and the consequences for other keys.
 fn change_text(
     done: &str,
     Changed {
@@ -261,7 +249,8 @@ pub struct Offline {
 
 impl Offline {
     /// Locks and reads the home. Warns on standard error of files that are ignored.
-    pub fn open(home: &Home, policy: Policy) -> Result<Self, CommandError> {
+    pub fn open(home: &Home) -> Result<Self, CommandError> {
+        let policy = config::current(home)?.trust.policy();
         let lock = home.lock()?;
         if let Some(pid) = home.running(&lock)? {
             return Err(CommandError::Running(pid));
@@ -310,11 +299,6 @@ impl Offline {
             .standings(self.now)
             .into_iter()
             .map(|standing| standing.key)
-    }
-
-    /// The key of this fingerprint, if it is known.
-    pub fn key(&self, name: &Fingerprint) -> Option<VerifyingKey> {
-        self.ledger.key(name)
     }
 
     /// Handles a command about this key, and saves the consequences.

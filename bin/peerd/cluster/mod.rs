@@ -122,26 +122,20 @@ impl Cluster {
 
     /// This machine, then the first trusted peers.
     pub fn members(&self) -> Vec<Member<'_>> {
-        let Overview {
-            fingerprint,
-            jobs,
-            load,
-            confinement,
-            ..
-        } = self.own;
+        let load = Some(self.own.load);
         let activity = Some(&self.activities.own);
-        let trouble = confinement
+        let trouble = self
+            .own
+            .confinement
             .is_none()
             .then(|| "refuses tests from other machines".to_owned());
-        let state = MemberState::new(Some(load), activity, trouble.is_some());
-        let place = "this machine".to_owned();
         let own = Member {
-            key: fingerprint,
-            place,
-            slots: Some(jobs),
-            load: Some(load),
+            key: self.own.fingerprint,
+            place: "this machine".to_owned(),
+            slots: Some(self.own.jobs),
+            load,
             activity,
-            state,
+            state: MemberState::new(load, activity, trouble.is_some()),
             trouble,
         };
         [own]

@@ -177,7 +177,7 @@ fn random_word() -> Result<String, HomeError> {
 
 /// Prints the URL of a new login, and opens it if there is a desktop.
 pub fn open_page(home: &Home, args: &WebArgs) -> Result<(), CommandError> {
-    let daemon = Online::find(home)?.ok_or(CommandError::NotRunning)?;
+    let daemon = Online::require(home)?;
     // The question makes the neighbours report, so that the page is complete when it opens.
     daemon.ask(async |client| client.activities().await.map_err(OnlineError::from))?;
     let mut server = page_address(home, &daemon)?;

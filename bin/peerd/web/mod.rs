@@ -86,13 +86,9 @@ impl WebServer {
 
     /// Begins to answer, on threads of its own. Must be called in an actix `System`.
     pub fn start(self, observer: Observer) -> Result<ServerHandle, ServeError> {
-        let Self {
-            listener,
-            address,
-            access,
-        } = self;
+        let address = self.address;
         let site = Data::new(Site {
-            access,
+            access: self.access,
             feed: Feed::new(observer),
         });
         let shared = site.clone();
@@ -117,7 +113,7 @@ impl WebServer {
                 data.insert(seat);
             }
         })
-        .listen(listener)
+        .listen(self.listener)
         .map_err(|source| ServeError::Listen {
             section: "web",
             address,
