@@ -128,7 +128,7 @@ impl EngineFingerprint {
         };
         (*there != self.answer).then(|| {
             format!(
-                "it has another engine: {} prints {} there, and {} on the runner's machine (fingerprint-args in runner.toml)",
+                "it has another engine: {} prints {} there, and {} on the runner's machine; install the same one there, or change fingerprint-args in runner.toml",
                 self.argv.join(" "),
                 shown(there),
                 shown(&self.answer)

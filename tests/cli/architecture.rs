@@ -21,7 +21,7 @@ const PORTABLE: [&str; 9] = [
 ];
 
 /// The parts of those folders that only Linux has.
-const LINUX_ONLY: [&str; 10] = [
+const LINUX_ONLY: [&str; 11] = [
     "actors/store/src/blobs",
     "actors/store/src/cleaning.rs",
     "actors/store/src/workspace",
@@ -33,6 +33,7 @@ const LINUX_ONLY: [&str; 10] = [
     "bin/runner/sandbox/boundary.rs",
     "bin/runner/sandbox/hard_links.rs",
     "bin/runner/sandbox/paths.rs",
+    "bin/work.rs",
 ];
 
 fn root() -> &'static Path {

@@ -293,7 +293,7 @@ fn a_written_list_of_failures_makes_the_next_run_green() {
         "crash CRASH",
         "d/bad FAIL",
         "slow TIMEOUT",
-        "sometimes PASS FAIL",
+        "sometimes (jitless) FAIL",
     ];
     assert_eq!(lines[1..], others.map(|line| format!("mjsunit/{line}")));
     // A run that reads the list can write it again.
@@ -474,7 +474,7 @@ fn a_list_keeps_what_it_says_of_variants_that_did_not_run() {
         &["3 failed"],
     );
     let first = updated(&tree, 0, &["--variants=default"]);
-    assert_eq!(first[1..], ["mjsunit/a PASS FAIL", "mjsunit/b FAIL"]);
+    assert_eq!(first[1..], ["mjsunit/a (jitless) FAIL", "mjsunit/b FAIL"]);
     says(&run(&tree, &["known.txt"], &[both]), 0, &[]);
     tree.test("b", "case $* in *--jitless*) exit 1;; esac");
     assert_eq!(

@@ -112,6 +112,8 @@ fn a_project_defines_variants_for_its_suites() {
     let suite = "kind = 'files'\nfiles = '*.js'\nvariants = true\n[[expect]]\ntests = 'a'\nwhen = 'variant == ion'";
     tree.file("test/jit/suite.toml", suite);
     tree.file("test/jit/a.js", "");
+    tree.file("test/own/suite.toml", "kind = 'files'\nfiles = '*.js'");
+    tree.file("test/own/a.js", "");
     let settings = "test262 = '262'\nwpt = 'web'\n[variant-flags]\n";
     tree.file("runner.toml", format!("{settings}ion = ['--ion-eager']"));
     let list = |variants| tree.subcommand(&["list", "--json", "--variants", variants]);

@@ -69,6 +69,12 @@ pub struct TestCommand {
     pub args: Template,
 }
 
+impl TestCommand {
+    fn starts(&self, program: &Program) -> bool {
+        matches!(&self.program, TestProgram::Shared(own) if own == program)
+    }
+}
+
 /// The program of a [`TestCommand`].
 #[derive(Debug)]
 pub enum TestProgram {
@@ -276,6 +282,8 @@ impl SuiteKind for Arc<CustomSuite> {
         let engine = |program: &Program| Engine {
             program: program.clone(),
             probe: self.probe(program),
+            is_main: self.probe(program).is_some()
+                || self.commands().any(|command| command.starts(program)),
         };
         // One that does not exist here cannot be sent. If its tests run, they report that.
         let exists = |program: &&Program| matches!(program, Program::Shell(path) if Path::new(&path.resolve(self.places.root())).is_file());

@@ -706,7 +706,7 @@ mod tests {
                     test/n/t.js CRASH\nn/m.mjs FAIL\nn/m.js FAIL\ns/gone FAIL\ns/* FAIL\n";
         let mut lines = ListLines::read(list).unwrap();
         lines.ran("s/ran", "default", false);
-        lines.ran("n/m.mjs", "", false);
+        lines.ran("n/m.mjs", "default", false);
         lines.skipped("z/a");
         lines.skipped("n/t");
         assert_eq!(lines.remaining(false), [2, 3, 4, 5, 6].into());

@@ -344,6 +344,8 @@ pub struct Engine {
     pub program: Program,
     /// The argument for a command that shows whether the program runs, or `None` if no such argument is known.
     pub probe: Option<&'static str>,
+    /// Whether it runs the suite's tests in general. Setup commands and the programs of single tests do not.
+    pub is_main: bool,
 }
 
 /// The reason why the tests can run only on this machine.

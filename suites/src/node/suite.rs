@@ -194,6 +194,7 @@ impl SuiteKind for Arc<NodeSuite> {
         let engines = vec![Engine {
             program: program.clone(),
             probe: Some("--version"),
+            is_main: true,
         }];
         Ok(Needs {
             paths,

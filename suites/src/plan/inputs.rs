@@ -1,10 +1,12 @@
 //! Collects the inputs that another machine needs to run the tests of a tree.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use flotilla_messages::{Arg, Program};
+use flotilla_messages::{Arg, ListRunner, Program};
 use flotilla_os::PathExt;
 
+use super::products::Products;
 use super::tree::Tree;
 use crate::files::entries;
 use crate::kind::{Bound, Engine, Needs, RunFacts};
@@ -27,6 +29,8 @@ pub struct Inputs {
     pub outside: Vec<Outside>,
     /// The engines' programs: absolute paths.
     pub programs: Vec<PathBuf>,
+    /// Those of them that run tests in general, and so may be asked for their version.
+    pub main_programs: BTreeSet<PathBuf>,
     /// Commands that check whether the engines run. The first word of each is a path relative to the root.
     pub probes: Vec<Vec<String>>,
     /// True if any test needs an engine other than the built-in shell.
@@ -101,6 +105,13 @@ impl Tree {
     }
 }
 
+impl Products {
+    /// Returns what runs the commands that planning needs, such as listers.
+    pub fn command_runner(&self) -> Option<&dyn ListRunner> {
+        self.first().run.options.listings.runner.as_deref()
+    }
+}
+
 impl Inputs {
     /// Adds the inputs of another product. Engines outside the tree get directories that this product does not use.
     pub fn merge(&mut self, other: Self) {
@@ -109,6 +120,7 @@ impl Inputs {
             engines,
             outside,
             programs,
+            main_programs,
             probes,
             native,
             builds,
@@ -168,6 +180,7 @@ impl Inputs {
                 self.programs.push(program);
             }
         }
+        self.main_programs.extend(main_programs);
         self.native |= native;
         self.builds.extend(builds);
         self.sort();
@@ -199,6 +212,9 @@ impl Inputs {
             Program::Shell(engine) => return Err(Bound::Engine(engine.relative())),
         };
         self.native = true;
+        if engine.is_main {
+            self.main_programs.insert(path.clone());
+        }
         self.add_program(path, &place, engine.probe);
         Ok(())
     }

@@ -173,6 +173,7 @@ impl SuiteKind for Arc<Test262Suite> {
         let engines = vec![Engine {
             program: self.program.clone(),
             probe: Some(EMPTY),
+            is_main: true,
         }];
         Ok(Needs {
             paths,

@@ -134,6 +134,7 @@ impl SuiteKind for Arc<WptSuite> {
             engines: vec![Engine {
                 program: self.program.clone(),
                 probe: Some(EMPTY),
+                is_main: true,
             }],
             ..Needs::default()
         })

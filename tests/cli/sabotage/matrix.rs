@@ -183,6 +183,10 @@ fn rows(project: &Project) -> Vec<(Fault, String)> {
         {
             fault.words = "stdout does not match";
         }
+        // The judge names the exit code that it has expected.
+        if project.kind == SuiteKind::Records && fault.name.contains("wrapper's child") {
+            fault.words = "exit code 139";
+        }
         if project.tree.path(&format!("test/{test}.js")).exists() {
             rows.push((fault, test));
         }

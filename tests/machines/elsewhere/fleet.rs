@@ -28,7 +28,7 @@ fn mixed_tree() -> Fixture {
     tree
 }
 
-const RIGHT: &str = "90 tests: 75 passed, 9 known failures, 6 failed";
+const RIGHT: &str = "90 tests: 75 passed, 6 failed, 9 known failures";
 
 fn wrong_worker(home: &Fixture, address: &str, from: usize, code: u8) -> Child {
     let settings = [
@@ -74,7 +74,7 @@ fn a_worker_that_fails_everything_is_outvoted() {
 #[test]
 fn two_workers_that_disagree_give_no_verdict() {
     let (ran, _) = run_with_wrong_worker(&["--local-jobs=0"], 1, 0, (0, 1));
-    says(&ran, 5, &["the machines disagree"]);
+    says(&ran, 5, &["disagree"]);
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn no_report_or_list_keeps_the_passes_of_a_worker_that_passes_everything() {
     let lists = Fixture::empty();
     let list = format!("--write-expectations={}", lists.path("new.txt").display());
     let (ran, home) = run_with_wrong_worker(&["--local-jobs=1", &list], 0, 0, (0, 0));
-    says(&ran, 5, &["gives wrong results", "not valid"]);
+    says(&ran, 5, &["disagrees with other machines", "not valid"]);
     assert!(!home.path("junit.xml").exists() && !lists.path("new.txt").exists());
 }
 
@@ -105,7 +105,7 @@ fn random_wrong_workers_cause_no_wrong_verdict_once_they_are_caught() {
         let is_invalid = !home.path("junit.xml").exists();
         println!("seed {seed}: {jobs} {wrong:?}: caught {is_caught}, invalid {is_invalid}");
         match wrong {
-            (_, 0) if is_invalid => says(&ran, 5, &["gives wrong results"]),
+            (_, 0) if is_invalid => says(&ran, 5, &["disagrees with other machines"]),
             // It has had too few of the known failures.
             (_, 0) if !is_caught => {}
             _ => says(&ran, 1, &[RIGHT]),
@@ -115,14 +115,16 @@ fn random_wrong_workers_cause_no_wrong_verdict_once_they_are_caught() {
 
 /// Runs one test with an engine that is this script, on a worker that has the variable `THERE`.
 fn run_script_engine(script: &str) -> (Ran, Ran) {
-    let tree = Fixture::with(&[("a", "exit 0")]);
+    let tree = Fixture::empty();
+    let suite = "kind = 'files'\nfiles = '*.js'\ncommand = './engine {file}'";
+    tree.file("test/s/suite.toml", suite);
+    tree.file("test/s/a.js", "");
     let home = Fixture::new();
     tree.program(
         "engine",
         &format!("#!/bin/sh\n[ \"$1\" = --version ] || exit 0\n{script}"),
     );
-    let shell = format!("--shell={}", tree.path("engine").display());
-    let args = [LISTEN, "--local-jobs=0", "--infra-wait=1", &shell];
+    let args = [LISTEN, "--local-jobs=0", "--infra-wait=1"];
     let (run, address) = listening(&tree.root(), &home, &args);
     let worker = worker(&home, &address, &["--set=work.env.THERE=1"])
         .spawn()

@@ -26,7 +26,8 @@ use flotilla_os::process::RunId;
 use flotilla_os::{PathExt, host_name};
 use flotilla_runtime::DeathWatch;
 use flotilla_sandbox::confine::{Confinement, guest_user, is_installed};
-use rustix::process::{DumpableBehavior, set_dumpable_behavior};
+use rustix::fs::Mode;
+use rustix::process::{DumpableBehavior, set_dumpable_behavior, umask};
 use tokio::net::unix::pipe;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::{Instant, sleep, timeout};
@@ -72,8 +73,7 @@ pub enum RunnerAt {
     Address(Box<Joining>),
 }
 
-const STORE_ADVICE: &str =
-    "name another directory with --store, or set launch.ssh.store or launch.slurm.store";
+const STORE_ADVICE: &str = "name another directory with --store (launch.ssh.store or launch.slurm.store, if the run starts the worker)";
 
 /// Why a worker has failed.
 #[derive(Debug, thiserror::Error)]
@@ -131,6 +131,10 @@ pub async fn serve_runner(
     // Unconfined tests of the same user could otherwise read the secret from this process's environment or memory.
     if let Err(error) = set_dumpable_behavior(DumpableBehavior::NotDumpable) {
         log::warn!("cannot forbid tracing: {error}");
+    }
+    if guest_user().is_some() {
+        // That user must be able to pass through the directories of the store.
+        umask(umask(Mode::empty()) - Mode::XOTH);
     }
     settings.hold_killed = HOLD_KILLED;
     settings.patience.pack = TURN_PATIENCE;

@@ -74,12 +74,12 @@ pub fn accepted(socket: Box<dyn ByteStream>, tls: &Tls, place: Rc<Place>) -> Sec
         let handshake = async {
             // Only to look at the first byte: larger reads bypass the buffer.
             let mut socket = BufReader::with_capacity(1, socket);
-            if socket.fill_buf().await.map_err(other_failure)?.is_empty() {
+            if socket.fill_buf().await.map_err(insecure)?.is_empty() {
                 return Err(End::Checked);
             }
             let begun = LazyConfigAcceptor::new(Acceptor::default(), socket)
                 .await
-                .map_err(other_failure)?;
+                .map_err(insecure)?;
             place.spoke();
             begun.into_stream(config).await.map_err(insecure)
         };
@@ -96,10 +96,7 @@ pub fn dialled(to: Endpoint, expected: Option<Fingerprint>, tls: &Tls) -> Securi
             _ => End::Unreachable(error.to_string()),
         })?;
         let name = ServerName::IpAddress(to.address().ip().into());
-        let stream = connector
-            .connect(name, socket)
-            .await
-            .map_err(other_failure)?;
+        let stream = connector.connect(name, socket).await.map_err(insecure)?;
         let secured = Secured::new(stream.into())?;
         let found = Fingerprint::from_key(&secured.key);
         if let Some(expected) = expected

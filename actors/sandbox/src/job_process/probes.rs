@@ -18,6 +18,8 @@ use super::JobSetup;
 const PROBE: LeaseId = LeaseId(u64::MAX);
 /// The maximum time for all probes together.
 const PROBE_TIME: Duration = Duration::from_secs(60);
+/// The maximum time for each fingerprint: three times what it had on the client.
+const FINGERPRINT_TIME: Duration = Duration::from_secs(15);
 /// The exit codes of a probe that did not find all it needs.
 const MISSING: [i32; 2] = [126, 127];
 /// Part of the dynamic loader's message, with exit code 1, when a library lacks a version.
@@ -59,7 +61,7 @@ pub(super) fn run(setup: &JobSetup) -> Result<(), ProbeError> {
     }
     for fingerprint in &setup.fingerprints {
         let argv = in_root(&fingerprint.argv);
-        let timeout = PROBE_TIME.saturating_sub(begun.elapsed());
+        let timeout = FINGERPRINT_TIME;
         // Paths may be longer here than on the client.
         let output = output(
             &launcher,
@@ -69,6 +71,14 @@ pub(super) fn run(setup: &JobSetup) -> Result<(), ProbeError> {
             2 * VersionAnswer::MAX_BYTES,
         )
         .map_err(|error| ProbeError::Fails(client.rewrite_text(error.to_string())))?;
+        if output.timed_out {
+            let why = format!(
+                "{} does not end in {} s",
+                fingerprint.argv.join(" "),
+                timeout.as_secs()
+            );
+            return Err(ProbeError::Fails(why));
+        }
         let mut answer =
             VersionAnswer::new(output.exit, &output.stdout.bytes, &output.stderr.bytes);
         answer.text = client.rewrite_text(answer.text);

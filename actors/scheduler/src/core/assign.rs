@@ -257,13 +257,16 @@ impl SchedulerCore {
         };
         self.outbox.assignments.entry(id).or_default().push(order);
         let place = self.executors.place(id);
-        self.outbox.placements.push(Placement {
-            test,
-            position: index,
-            place,
-            attempt,
-            why,
-        });
+        // For reporters, a test is over with its verdict, even if that is audited.
+        if !self.table.is_done(index) {
+            self.outbox.placements.push(Placement {
+                test,
+                position: index,
+                place,
+                attempt,
+                why,
+            });
+        }
         self.reasons.remove(&index);
         lease
     }

@@ -3,6 +3,8 @@
 //! Results that are still held are dropped, and their tests run again. Verdicts cannot be taken back, since they are on
 //! the screen and in logs. So they are *audited*: each of these tests runs on another machine. If that reproduces the
 //! verdict, it stands. If one cannot be reproduced, or the run stops before, the whole run is invalid.
+//!
+//! A peer that was the only machine for a while is audited in part once a second one joins.
 
 use flotilla_messages::{EventKind, Place, StopReason};
 
@@ -11,32 +13,63 @@ use super::assign::taken_back;
 use super::ballot::Class;
 use super::confirm::{Confirmation, Purpose};
 use super::effect::Effect;
+use super::executors::Executor;
 use super::table::Index;
-use super::trust::MAX_DIFFERENCES;
+use super::trust::{FIRST_CONFIRMED, MAX_DIFFERENCES};
 use crate::aggregator::{AggregatorMsg, Attempt};
 
-/// A verdict is wrong if this many attempts do not reproduce it. One is not enough: an audit can have thousands of tests, and
+/// A verdict is wrong if this many attempts do not reproduce it. A few are not enough: an audit can have thousands of tests, and
 /// some are flaky.
-const MAX_ATTEMPTS: usize = 3;
+const MAX_ATTEMPTS: usize = 12;
 
 impl SchedulerCore {
     /// Remembers whose word a verdict rests on.
     pub(super) fn note_verdict(&mut self, index: Index, attempt: &Attempt) {
-        if let Place::Peer(peer) = &attempt.place
-            && !self.confirmations.confirmed_here.remove(&index)
-        {
-            self.rest_on(peer, index, Class::of(attempt));
+        self.rest_on(&attempt.place, index, Class::of(attempt));
+    }
+
+    fn rest_on(&mut self, place: &Place, index: Index, class: Class) {
+        let Place::Peer(peer) = place else {
+            return;
+        };
+        let record = self.trust.of(peer);
+        if !record.is_discredited() {
+            record.verdicts.push((index, class));
+        } else if let Some(witness) = self.confirmations.witnesses.remove(&index) {
+            self.rest_on(&witness, index, class);
+        } else {
+            self.audit(peer, index, class);
         }
     }
 
-    fn rest_on(&mut self, peer: &str, index: Index, class: Class) {
-        let record = self.trust.of(peer);
-        if record.is_discredited() {
-            let audit = Confirmation::new(Purpose::Audit, peer.to_owned(), class);
-            self.confirmations.open.insert(index, audit);
-            self.queue_confirmation(index);
-        } else {
-            record.verdicts.push((index, class));
+    fn audit(&mut self, peer: &str, index: Index, class: Class) {
+        let audit = Confirmation::new(Purpose::Audit, peer.to_owned(), class, MAX_ATTEMPTS);
+        self.confirmations.open.insert(index, audit);
+        self.queue_confirmation(index);
+    }
+
+    /// Audits what would have been confirmed of the peers that were alone, if another machine is there now.
+    pub(super) fn audit_those_once_alone(&mut self) {
+        for peer in self.trust.once_alone() {
+            let place = Place::Peer(peer.clone());
+            let is_other = |executor: &Executor| executor.place != place && executor.credit > 0;
+            if !self.executors.working().any(is_other) {
+                continue;
+            }
+            // If the peer is still there, its next passes are confirmed instead.
+            let has_left = self.executors.belonging_to(&peer).is_empty();
+            let mut passes = if has_left { FIRST_CONFIRMED } else { 0 };
+            let record = self.trust.of(&peer);
+            record.was_alone = false;
+            for (index, class) in std::mem::take(&mut record.verdicts) {
+                let is_due = class == Class::Unexpected || (class == Class::Expected && passes > 0);
+                if is_due && !self.confirmations.witnesses.contains_key(&index) {
+                    passes -= usize::from(class == Class::Expected);
+                    self.audit(&peer, index, class);
+                } else {
+                    self.rest_on(&place, index, class);
+                }
+            }
         }
     }
 
@@ -58,8 +91,9 @@ impl SchedulerCore {
                 verdicts.len()
             )));
         }
+        let place = Place::Peer(peer.to_owned());
         for (index, class) in verdicts {
-            self.rest_on(peer, index, class);
+            self.rest_on(&place, index, class);
         }
     }
 
@@ -89,21 +123,45 @@ impl SchedulerCore {
     }
 
     /// Looks at an audit after a new result has come.
-    pub(super) fn continue_audit(&mut self, index: Index) {
+    pub(super) fn continue_audit(&mut self, index: Index, effects: &mut Vec<Effect>) {
+        let Some(Confirmation { ballot, class, .. }) = self.confirmations.open.get(&index) else {
+            return;
+        };
+        let class = *class;
+        // One other peer may be the wrong one itself, so its word counts only when no further machine has come.
+        let first = ballot.results.first().map(|result| &result.place);
+        let is_independent =
+            |result: &Attempt| result.place == Place::Local || Some(&result.place) != first;
+        if let Some(&place) = ballot.places(class).first() {
+            let place = place.clone();
+            self.close_confirmation(index);
+            self.rest_on(&place, index, class);
+        } else if ballot.results.len() >= MAX_ATTEMPTS && ballot.results.iter().any(is_independent)
+        {
+            self.fail_audit(index, effects);
+        } else {
+            self.queue_confirmation(index);
+        }
+    }
+
+    /// Handles a verdict that was not reproduced. Of a peer that is not discredited yet, it may be that of a flaky test.
+    pub(super) fn fail_audit(&mut self, index: Index, effects: &mut Vec<Effect>) {
         let Some(audit) = self.confirmations.open.get(&index) else {
             return;
         };
-        let class = audit.class;
-        if let Some(&place) = audit.ballot.places(class).first() {
-            let place = place.clone();
-            self.close_confirmation(index);
-            if let Place::Peer(peer) = place {
-                self.rest_on(&peer, index, class);
-            }
-        } else if audit.ballot.results.len() < MAX_ATTEMPTS {
-            self.queue_confirmation(index);
-        } else {
+        if self.trust.of(&audit.peer).is_discredited() {
             self.confirmations.has_failed_audit = true;
+        } else if let Some(Confirmation {
+            peer,
+            class,
+            ballot,
+            ..
+        }) = self.close_confirmation(index)
+        {
+            self.trust.of(&peer).verdicts.push((index, class));
+            if !ballot.results.is_empty() {
+                self.overrule(&peer, effects);
+            }
         }
     }
 
@@ -126,7 +184,7 @@ impl SchedulerCore {
             format!("{} could not be checked", audits.count())
         };
         let cause = format!(
-            "{peer} gives wrong results, and some had counted already: {evidence}; run again without {peer}"
+            "{peer} disagrees with other machines, and some of its results had counted already: {evidence}; run again without {peer}"
         );
         effects.push(Effect::notice(cause.clone()));
         effects.push(Effect::Tell(AggregatorMsg::Broken(cause)));

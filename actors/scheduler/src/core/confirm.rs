@@ -3,7 +3,7 @@
 //! `trust` chooses these results. If this machine can run the test, its result decides; otherwise the peers vote, see
 //! `ballot`. A peer that is overruled too often is discredited, see `audit`.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use flotilla_execution::executor::{ExecutorId, LeaseId, LeaseResult};
@@ -20,9 +20,10 @@ use super::trust::{Confirmer, TrackRecord};
 use crate::aggregator::Attempt;
 use crate::options::ConfirmFailures;
 
-/// An expected result that took longer than this is not confirmed once no test waits: the run would be longer by as much.
+/// An expected result that took longer than this is no sample once no test waits: the run would be longer by as much.
 const MAX_PROLONGATION: Duration = Duration::from_secs(2);
-/// How often each peer runs a test on which they disagree. The second time can show that the test is flaky.
+/// How often each peer runs a test on which they disagree, besides its `--retries`. The second time can show that the test is
+/// flaky.
 const MAX_ROUNDS: usize = 2;
 /// An executor looks at this many waiting confirmations, so that a long queue for another one costs little.
 const MAX_SCANNED: usize = 128;
@@ -34,7 +35,7 @@ pub(super) enum Purpose {
     Confirm(Confirmer),
     /// To try the baseline, which only this machine has, on a test that has passed.
     TryBaseline,
-    /// To reproduce a verdict from a peer that has been discredited since.
+    /// To reproduce a verdict from a peer that has been discredited since, or that was alone.
     Audit,
 }
 
@@ -50,6 +51,8 @@ pub(super) struct Confirmation {
     pub(super) lease: Option<LeaseId>,
     /// The number of results that a peer may contribute.
     rounds: usize,
+    /// The most that this number may grow to.
+    max_rounds: usize,
     /// The executors that had a lease for it, and gave no result.
     excluded: Vec<ExecutorId>,
     /// Whether it counts as [open](TrackRecord::open) for the peer.
@@ -57,7 +60,7 @@ pub(super) struct Confirmation {
 }
 
 impl Confirmation {
-    pub(super) fn new(purpose: Purpose, peer: String, class: Class) -> Self {
+    pub(super) fn new(purpose: Purpose, peer: String, class: Class, max_rounds: usize) -> Self {
         Self {
             purpose,
             peer,
@@ -65,6 +68,7 @@ impl Confirmation {
             ballot: Ballot::default(),
             lease: None,
             rounds: 1,
+            max_rounds,
             excluded: Vec::new(),
             is_counted: false,
         }
@@ -99,8 +103,8 @@ pub(super) struct Confirmations {
     undecided: Vec<Index>,
     /// Whether executors have come or gone since the queues were filled.
     is_stale: bool,
-    /// The tests whose verdict is a peer's result that this machine has confirmed.
-    pub(super) confirmed_here: BTreeSet<Index>,
+    /// For each test whose result from a peer was confirmed, a machine that has confirmed it.
+    pub(super) witnesses: BTreeMap<Index, Place>,
     /// Whether a verdict has turned out to be wrong. Its audit stays open, and is in no queue.
     pub(super) has_failed_audit: bool,
     /// Whether a result has counted because no other machine was there, and whether any was compared.
@@ -164,14 +168,16 @@ impl SchedulerCore {
             self.leases.count_attempt(index, leased.attempt);
             self.confirmations.any_compared = true;
             if confirmation.purpose == Purpose::Audit {
-                self.continue_audit(index);
+                self.continue_audit(index, effects);
             } else {
                 self.compare(index, effects);
             }
         } else if let Place::Peer(peer) = &attempt.place
             && let Some(purpose) = self.purpose_of_confirmation(index, peer, &attempt)
         {
-            let confirmation = Confirmation::new(purpose, peer.clone(), Class::of(&attempt));
+            let rounds = MAX_ROUNDS + self.reruns.count_for(&attempt) as usize;
+            let confirmation =
+                Confirmation::new(purpose, peer.clone(), Class::of(&attempt), rounds);
             self.hold(index, confirmation, attempt);
         } else {
             self.count_attempt(index, attempt, None, effects);
@@ -195,7 +201,9 @@ impl SchedulerCore {
         let is_last = self.all_found && self.table.waiting() == 0;
         let confirmer = match Class::of(attempt) {
             // A rerun would call the test flaky if the failure is the peer's fault.
-            Class::Unexpected if attempt.denial().is_some() || self.reruns.applies_to(attempt) => {
+            Class::Unexpected
+                if attempt.denial().is_some() || self.reruns.count_for(attempt) > 0 =>
+            {
                 Some(Confirmer::ThisMachine)
             }
             Class::Unexpected => self.trust.sample_unexpected(peer),
@@ -204,8 +212,11 @@ impl SchedulerCore {
             Class::Expected if runs_locally && self.excuses.recall(attempt) => {
                 return Some(Purpose::TryBaseline);
             }
-            _ if attempt.is_cached() || (is_last && attempt.duration() > MAX_PROLONGATION) => None,
-            Class::Expected | Class::Skipped => self.trust.sample_expected(peer, attempt),
+            _ if attempt.is_cached() => None,
+            Class::Expected | Class::Skipped => {
+                let is_costly = is_last && attempt.duration() > MAX_PROLONGATION;
+                self.trust.sample_expected(peer, attempt, is_costly)
+            }
         };
         confirmer.map(Purpose::Confirm)
     }
@@ -250,7 +261,7 @@ impl SchedulerCore {
                 self.confirmations.awaiting.push(index);
                 return;
             }
-            if confirmation.rounds >= MAX_ROUNDS {
+            if confirmation.rounds >= confirmation.max_rounds {
                 self.confirmations.undecided.push(index);
                 // Otherwise the peer would get no tests, and the run would never be left with nothing to do.
                 self.stop_counting(index);
@@ -276,7 +287,9 @@ impl SchedulerCore {
             return true;
         };
         let results = confirmation.ballot.count_from(&executor.place);
-        if self.runs_locally(index) {
+        if confirmation.purpose == Purpose::Audit && *peer == confirmation.peer {
+            false
+        } else if self.runs_locally(index) {
             let is_reliable = self.trust.get(peer).is_some_and(TrackRecord::is_reliable);
             is_reliable && confirmation.is_routine() && results == 0
         } else {
@@ -378,7 +391,6 @@ impl SchedulerCore {
                 (Class::Expected, Class::Expected)
                     if confirmation.purpose != Purpose::TryBaseline =>
                 {
-                    self.confirmations.confirmed_here.insert(index);
                     0
                 }
                 _ => last_position,
@@ -412,6 +424,13 @@ impl SchedulerCore {
         let winner = &ballot.results[counts];
         let class = Class::of(winner);
         self.trust.confirmed_unexpected += u32::from(class == Class::Unexpected);
+        if let Some(&witness) = ballot
+            .places(class)
+            .iter()
+            .find(|place| ***place != winner.place)
+        {
+            self.confirmations.witnesses.insert(index, witness.clone());
+        }
         let mut refuted = None;
         let mut overruled: Vec<(String, Option<&'static str>)> = Vec::new();
         for result in &ballot.results {
@@ -478,9 +497,12 @@ impl SchedulerCore {
 
     /// Lets an undisputed result count as it is.
     fn release(&mut self, index: Index, effects: &mut Vec<Effect>) {
-        let Some(Confirmation { ballot, .. }) = self.confirmations.open.get(&index) else {
+        let Some(Confirmation { ballot, peer, .. }) = self.confirmations.open.get(&index) else {
             return;
         };
+        if ballot.results.len() == 1 && !self.runs_locally(index) {
+            self.trust.of(peer).was_alone = true;
+        }
         if let Some(position) = ballot.common_class().and_then(|class| ballot.first(class)) {
             log::debug!("{:?} counts without confirmation", self.table.id(index));
             self.count_result(index, position, None, effects);
@@ -503,6 +525,7 @@ impl SchedulerCore {
             for index in queued {
                 self.queue_confirmation(index);
             }
+            self.audit_those_once_alone();
         }
         if self.confirmations.is_empty() || self.absences.is_any_joining(now) {
             return;
@@ -522,7 +545,7 @@ impl SchedulerCore {
         for index in std::mem::take(&mut self.confirmations.undecided) {
             match self.confirmations.open.get(&index) {
                 Some(confirmation) if confirmation.purpose == Purpose::Audit => {
-                    self.stop(now, None, false, effects);
+                    self.fail_audit(index, effects);
                 }
                 Some(confirmation) => {
                     effects.push(self.given_up(index, confirmation.ballot.describe_conflict()));
@@ -531,20 +554,27 @@ impl SchedulerCore {
                 None => {}
             }
         }
+        if self.confirmations.has_failed_audit {
+            self.stop(now, None, false, effects);
+        }
     }
 
-    /// Ends all confirmations but audits, because the run stops. A result counts as it is unless anything speaks against it.
+    /// Ends all confirmations because the run stops, but not the audits of discredited peers. A failure counts as it is only if
+    /// its peer has shown that it can pass tests.
     pub(super) fn release_all(&mut self, effects: &mut Vec<Effect>) {
         self.confirmations.to_lease.clear();
         for index in Vec::from_iter(self.confirmations.open.keys().copied()) {
             let Some(confirmation) = self.confirmations.open.get(&index) else {
                 continue;
             };
-            let record = self.trust.get(&confirmation.peer);
-            let was_overruled = record.is_some_and(|record| record.differences > 0);
-            if confirmation.is_undisputed() && !was_overruled {
+            let record = self.trust.of(&confirmation.peer);
+            let is_credible = match confirmation.class {
+                Class::Expected => record.differences == 0,
+                Class::Skipped | Class::Unexpected => record.can_pass(),
+            };
+            if confirmation.is_undisputed() && is_credible {
                 self.release(index, effects);
-            } else if confirmation.purpose != Purpose::Audit {
+            } else if confirmation.purpose != Purpose::Audit || !record.is_discredited() {
                 self.close_confirmation(index);
             }
         }

@@ -23,13 +23,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use flotilla_execution::executor::{ExecutorId, LeaseId, LeaseResult};
-use flotilla_messages::{Place, Why};
+use flotilla_messages::Why;
 
 use super::SchedulerCore;
 use super::effect::Effect;
 use super::executors::Executor;
 use super::leases::Leased;
 use super::table::Index;
+use super::trust::TrackRecord;
 use crate::aggregator::{AggregatorMsg, Attempt};
 use crate::options::Reruns;
 
@@ -72,6 +73,7 @@ impl SchedulerCore {
             test,
             attempt: attempt.clone(),
         }));
+        self.confirmations.witnesses.remove(&index);
         self.reruns.push(index, attempt);
     }
 
@@ -160,13 +162,21 @@ impl SchedulerCore {
         if self.strikes.is_suspect(index) && self.strikes.exhausted(index).is_none() {
             return self.may_risk(now, id, index);
         }
-        // A second opinion is worth more, so the peer on which the test failed gets it only if no other can.
-        let last = self.reruns.last_attempt(index);
-        let same = |place: &Place| last.is_some_and(|last| last.place == *place);
         let constraint = self.table.constraint(index);
-        let is_other =
-            |other: &Executor| other.is_usable() && other.fits(constraint) && !same(&other.place);
-        !same(&executor.place) || !self.executors.working().any(is_other)
+        // A peer that passes everything would make the test look flaky, so peers that are known to fail tests come first.
+        // Among those, a second opinion is worth more than another from the peer on which the test failed.
+        let last = self.reruns.last_attempt(index).map(|last| &last.place);
+        let rank = |executor: &Executor| {
+            let record = executor.place.peer().and_then(|peer| self.trust.get(peer));
+            (
+                record.is_some_and(TrackRecord::can_fail),
+                Some(&executor.place) != last,
+            )
+        };
+        let is_better = |other: &Executor| {
+            other.is_usable() && other.fits(constraint) && rank(other) > rank(executor)
+        };
+        !self.executors.working().any(is_better)
     }
 
     /// Notes whether the attempt of this lease, which has just been answered, was disturbed.
@@ -273,10 +283,12 @@ impl RerunQueue {
         self.to_run.len()
     }
 
-    /// Whether this attempt would be followed by a rerun if it were unexpected and the first.
-    pub(super) fn applies_to(&self, attempt: &Attempt) -> bool {
+    /// Returns the most reruns that would follow this attempt if it were unexpected and the first.
+    pub(super) fn count_for(&self, attempt: &Attempt) -> u32 {
         let count = self.policy.count.or(attempt.retries());
-        count.unwrap_or_default() > 0 && self.at_first < self.policy.max_tests
+        count
+            .filter(|_| self.at_first < self.policy.max_tests)
+            .unwrap_or_default()
     }
 
     /// Decides whether a test gets another attempt. `own`: the test's own number of reruns. Call this once for each

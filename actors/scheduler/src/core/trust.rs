@@ -10,7 +10,7 @@ use crate::aggregator::Attempt;
 use crate::options::{AUTO_CONFIRMED, ConfirmFailures};
 
 /// The number of passes, and of unexpected results, that are confirmed of each peer before sampling begins.
-const FIRST_CONFIRMED: usize = 3;
+pub(super) const FIRST_CONFIRMED: usize = 3;
 /// One in this many expected results is confirmed, which adds less than 2 % to a green run. Both intervals are prime, so that
 /// the samples do not always hit the same variant.
 const EXPECTED_INTERVAL: u64 = 59;
@@ -47,6 +47,8 @@ pub(super) struct TrackRecord {
     pub(super) differences: u32,
     /// Whether a test has failed there only, after it was denied something.
     pub(super) confines: bool,
+    /// Whether results of it have counted because no other machine was there to confirm them.
+    pub(super) was_alone: bool,
     /// The verdicts that rest on its word.
     pub(super) verdicts: Vec<(Index, Class)>,
 }
@@ -80,6 +82,16 @@ impl TrackRecord {
         self.confirmed_passes >= FIRST_CONFIRMED && self.differences == 0
     }
 
+    /// Whether the peer is known not to pass every test.
+    pub(super) fn can_fail(&self) -> bool {
+        self.confirmed_unexpected > 0
+    }
+
+    /// Whether the peer is known not to fail every test, and nothing speaks against it.
+    pub(super) fn can_pass(&self) -> bool {
+        self.confirmed_passes > 0 && self.differences == 0
+    }
+
     pub(super) fn is_discredited(&self) -> bool {
         self.differences >= MAX_DIFFERENCES
     }
@@ -95,9 +107,7 @@ impl TrackRecord {
     /// Whether all its unexpected results must be confirmed. True failures do not show that a machine can run tests, so it
     /// must have passed one, too.
     fn is_on_probation(&self) -> bool {
-        self.confirmed_unexpected < FIRST_CONFIRMED
-            || self.confirmed_passes == 0
-            || self.differences > 0
+        self.confirmed_unexpected < FIRST_CONFIRMED || !self.can_pass()
     }
 }
 
@@ -126,8 +136,19 @@ impl Trust {
         self.peers.entry(peer.to_owned()).or_default()
     }
 
-    /// Decides whether an expected result is confirmed. Call it once for each.
-    pub(super) fn sample_expected(&mut self, peer: &str, result: &Attempt) -> Option<Confirmer> {
+    /// Returns the peers that [were alone](TrackRecord::was_alone).
+    pub(super) fn once_alone(&self) -> Vec<String> {
+        let peers = self.peers.iter().filter(|(_, record)| record.was_alone);
+        peers.map(|(peer, _)| peer.clone()).collect()
+    }
+
+    /// Decides whether an expected result is confirmed. Call it once for each. One that `is_costly` is not taken as a sample.
+    pub(super) fn sample_expected(
+        &mut self,
+        peer: &str,
+        result: &Attempt,
+        is_costly: bool,
+    ) -> Option<Confirmer> {
         let record = self.of(peer);
         let taken = record.confirmed_passes + record.open_expected;
         if result.is_pass() && taken < FIRST_CONFIRMED {
@@ -135,7 +156,7 @@ impl Trust {
         }
         record.seen_expected += 1;
         let is_sample = record.seen_expected.is_multiple_of(EXPECTED_INTERVAL);
-        is_sample.then_some(Confirmer::AnyReliable)
+        (is_sample && !is_costly).then_some(Confirmer::AnyReliable)
     }
 
     /// Decides whether an unexpected result is confirmed. Call it once for each.

@@ -7,6 +7,7 @@
 //! written through a [`LogTail`] when that is known.
 
 use std::io::{self, Write};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender, SyncSender, TrySendError};
@@ -23,7 +24,6 @@ use super::form::test::{EmptyForm, NoticeForm, PlacedForm, ResultForm, SendingFo
 use super::form::{EventLine, LineBody, MAX_LINE_BYTES, micros, nanos, peer_of, text_of};
 use super::secrets::Secrets;
 use super::store::RecordFile;
-use crate::FailedFiles;
 
 /// The pause after lines were written. To wake a thread and write for each event would cost more than all the rest.
 const PAUSE: Duration = Duration::from_millis(20);
@@ -335,6 +335,9 @@ fn follow_orders(
 /// The maximum size of all outputs in a line. JSON takes up to six bytes for one.
 const MAX_OUTPUT: usize = MAX_LINE_BYTES / 8;
 
+/// Returns a file of the test with this stable identity.
+type FindFile = dyn Fn(&str) -> Option<PathBuf> + Send;
+
 /// Turns the events of one run into lines. What reporters know besides the events goes into the log too, so that a
 /// replay needs no tree.
 pub struct Encoder {
@@ -344,8 +347,8 @@ pub struct Encoder {
     pub cases: Arc<dyn Cases>,
     /// The trees, unless the run has not got as far as opening them.
     pub products: Option<Arc<Products>>,
-    /// The files that were assembled and kept for failed tests.
-    pub failed_files: FailedFiles,
+    /// Finds the file that was assembled and kept for a failed test.
+    pub failed_file: Box<FindFile>,
     /// What its lines must not tell.
     pub secrets: Secrets,
 }
@@ -465,7 +468,7 @@ impl Encoder {
             .as_mut()
             .filter(|case| case.compiled_from.is_some())
         {
-            case.compiled_file = self.failed_files.written(&form.id).map(text_of);
+            case.compiled_file = (self.failed_file)(&form.id).map(text_of);
         }
         form
     }

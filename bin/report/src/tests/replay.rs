@@ -36,7 +36,7 @@ fn log_of(events: &[Event]) -> String {
         info,
         cases: Arc::new(Known),
         products: None,
-        failed_files: FailedFiles::default(),
+        failed_file: Box::new(|_| None),
         secrets: Secrets::default(),
     };
     let mut log = Vec::new();

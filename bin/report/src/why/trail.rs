@@ -338,7 +338,7 @@ impl PeerStory {
             }
             PeerPart::Idle { reason } => self.waits(reason),
             PeerPart::Joined { sent } => {
-                self.waits("it joined, but returned no results");
+                self.waits("it joined, but no verdict came from it");
                 self.joined.get_or_insert(at);
                 self.bytes_sent = self.bytes_sent.saturating_add(*sent);
                 self.is_here = true;
@@ -494,7 +494,7 @@ impl MachineParts {
             sheet.row(
                 "rerun",
                 &format!(
-                    "{name}: {} of its results had to be confirmed on this machine",
+                    "{name}: {} of its results were confirmed by running the test elsewhere",
                     peer.rechecked
                 ),
             );

@@ -9,9 +9,7 @@ use flotilla_messages::{Exit, ListCommand, ListRunner};
 use flotilla_store::engine::arch_of;
 use flotilla_suites::Inputs;
 
-use crate::plan::command_runner;
 use crate::request::Request;
-use crate::tree::environment;
 
 /// How long a script may take on this machine. The run waits for it.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -34,7 +32,11 @@ enum Unusable {
 }
 
 /// Asks each script among the engines for its version. Warns about those that give no usable answer.
-pub(super) fn fingerprints(request: &Request, inputs: &Inputs) -> Vec<EngineFingerprint> {
+pub(super) fn fingerprints(
+    request: &Request,
+    inputs: &Inputs,
+    runner: &dyn ListRunner,
+) -> Vec<EngineFingerprint> {
     let default = ["--version".to_owned()];
     let args = request.machines.fingerprint_args.as_deref();
     let args = args.unwrap_or(&default);
@@ -42,27 +44,18 @@ pub(super) fn fingerprints(request: &Request, inputs: &Inputs) -> Vec<EngineFing
     if args.is_empty() {
         return fingerprints;
     }
-    // Only engines have probes. Another script, such as a setup command, may do anything with these arguments.
-    for place in inputs.probes.iter().filter_map(|probe| probe.first()) {
-        let outside = inputs
-            .outside
-            .iter()
-            .find(|file| file.place == Path::new(place));
-        let script = &match outside {
-            Some(outside) => outside.source.clone(),
-            None => request.subject.root.join(place),
+    for script in inputs.main_programs.iter().filter(|path| is_script(path)) {
+        let place = match inputs.outside.iter().find(|file| file.source == *script) {
+            Some(outside) => &outside.place,
+            None => script.strip_prefix(&request.subject.root).unwrap_or(script),
         };
-        if !is_script(script) {
-            continue;
-        }
-        let env = environment::for_tests(request, environment::LISTING_RULES);
-        let answer = ask_twice(&*command_runner(request, env), script, args);
+        let answer = ask_twice(runner, script, args);
         let problem = match answer {
             Ok(answer) => {
                 // A usage message may name the version too, so it is still compared.
                 let problem =
                     (answer.exit != Exit::Code(0)).then_some(Unusable::Fails(answer.exit));
-                let argv = [std::slice::from_ref(place), args].concat();
+                let argv = [&[place.to_string_lossy().into_owned()], args].concat();
                 fingerprints.push(EngineFingerprint { argv, answer });
                 problem
             }
@@ -71,7 +64,7 @@ pub(super) fn fingerprints(request: &Request, inputs: &Inputs) -> Vec<EngineFing
         if let Some(problem) = problem {
             notice!(
                 "runner: warning: other machines may test another engine: {} is a script, and with {}, {problem}; \
-                 set fingerprint-args in runner.toml to arguments that print its version",
+                 set fingerprint-args in runner.toml to arguments that print its version, or to []",
                 script.display(),
                 args.join(" ")
             );

@@ -710,7 +710,7 @@ fn platforms(needs: &NetworkNeeds<'_>) -> Result<Vec<(Platform, Selection)>, Pee
                 lacks.push(build);
             }
         }
-        let (engine, libraries) = engine(needs.request, &inputs, machine)?;
+        let (engine, libraries) = engine(needs, &inputs, machine)?;
         let selection = selection(needs.request, inputs, libraries)?;
         platforms.push((Platform { engine, lacks }, selection));
     }
@@ -719,14 +719,14 @@ fn platforms(needs: &NetworkNeeds<'_>) -> Result<Vec<(Platform, Selection)>, Pee
 
 /// What the engines need from a peer of this architecture, and the libraries that are sent with them.
 fn engine(
-    request: &Request,
+    needs: &NetworkNeeds<'_>,
     inputs: &Inputs,
     arch: &str,
 ) -> Result<(Engine, Vec<Placed>), PeersError> {
     if !inputs.native {
         return Ok((Engine::Builtin, Vec::new()));
     }
-    let environment = &environment::library_path(request);
+    let environment = &environment::library_path(needs.request);
     let survey = survey(&inputs.programs, environment)?;
     if let Some(script) = &survey.not_elf
         && !environment.is_empty()
@@ -761,7 +761,10 @@ fn engine(
         versions: survey.versions,
         level: survey.level,
         probes: inputs.probes.clone(),
-        fingerprints: fingerprints(request, inputs),
+        fingerprints: match needs.tree.command_runner() {
+            Some(runner) => fingerprints(needs.request, inputs, runner),
+            None => Vec::new(),
+        },
         libraries: if libraries.is_empty() {
             Vec::new()
         } else {

@@ -26,8 +26,6 @@ use flotilla_suites::{OpenError, Options, Products, TEST262};
 pub use self::baseline::BaselineError;
 use self::change::Change;
 pub use self::change::ChangeError;
-#[cfg(target_os = "linux")]
-pub(crate) use self::commands::command_runner;
 pub use self::error::PlanError;
 pub use self::files::RunFiles;
 use self::git::Git;

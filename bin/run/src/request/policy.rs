@@ -39,7 +39,7 @@ pub struct Policy {
     pub list_timeout: Option<Duration>,
     /// The earlier build on which failures run too.
     pub baseline: Option<BaselinePolicy>,
-    /// Which unexpected results of peers are confirmed on this machine.
+    /// Which results of peers are confirmed.
     pub confirm_failures: ConfirmFailures,
     /// Whether the run goes on if its engine changes.
     pub allows_changing_inputs: bool,

@@ -240,11 +240,12 @@ impl<'a> Reporting<'a> {
             .into_iter()
             .flat_map(|build| build.variants)
             .collect();
+        let failed_files = context.failed_files.clone();
         Encoder {
             info,
             cases: Arc::<Products>::clone(products),
             products: Some(Arc::clone(products)),
-            failed_files: context.failed_files.clone(),
+            failed_file: Box::new(move |id| failed_files.written(id)),
             secrets: request.secrets().without(&variants),
         }
     }

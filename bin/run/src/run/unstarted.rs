@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use flotilla_messages::{ExitCode, RunEnd, StopReason};
 use flotilla_report::record::{Encoder, RecordStore, RecordedCases};
-use flotilla_report::{Console, Context, FailedFiles, ProgressStyle, Scorer, Tap};
+use flotilla_report::{Console, Context, ProgressStyle, Scorer, Tap};
 
 use super::context::RunContext;
 use super::record::RunRecord;
@@ -71,7 +71,7 @@ pub(super) fn finish(
         info: run_info(request, &request.selection.tests),
         cases,
         products: None,
-        failed_files: FailedFiles::default(),
+        failed_file: Box::new(|_| None),
         secrets: request.secrets(),
     });
 

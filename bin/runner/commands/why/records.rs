@@ -173,6 +173,9 @@ pub fn label(reader: &RunReader) -> RunLabel {
         incomplete: match reader.state() {
             RunState::Running => Some("still running"),
             RunState::Cut => Some("it was killed, or its record is truncated"),
+            RunState::Finished if reader.check_valid().is_err() => {
+                Some("its results are not valid: one of its machines gave wrong ones")
+            }
             RunState::Finished => None,
         },
     }

@@ -31,7 +31,7 @@ pub struct WorkerCommand {
 
     /// Change a setting of peerd's section 'work', such as work.confine=full. Can be repeated. Variables such as
     /// FLOTILLA_WORK__CONFINE work too. By default, tests are confined fully where that is possible, and otherwise not
-    /// at all.
+    /// at all; work.confine is the least that the worker accepts.
     #[arg(long, value_name = "work.KEY=VALUE")]
     pub set: Vec<String>,
 

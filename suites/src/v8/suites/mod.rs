@@ -348,6 +348,7 @@ impl SuiteKind for Arc<V8Suite> {
         let engine = |program: &Program| Engine {
             program: program.clone(),
             probe: Some(self.probe()),
+            is_main: true,
         };
         let engines = common.into_iter().chain(others).map(engine).collect();
         Ok(Needs {

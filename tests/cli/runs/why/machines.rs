@@ -118,7 +118,7 @@ fn ran_here_though_peers_were_there() {
     says(
         &tree,
         &["--peers"],
-        &["1 of its results had to be confirmed"],
+        &["1 of its results were confirmed"],
     );
     says(
         &tree,

@@ -202,7 +202,7 @@ fn a_peer_that_drains_is_not_blamed_for_the_tests_that_it_returns() {
     bench.give(1);
     assert!(matches!(
         bench.say(WorkMessage::Draining),
-        [Effect::Notice(_)]
+        [Effect::Draining]
     ));
     assert!(
         bench.say(WorkMessage::Draining).is_empty(),

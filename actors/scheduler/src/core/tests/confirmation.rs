@@ -119,15 +119,56 @@ fn a_failure_counts_as_it_is_if_this_machine_is_lost_during_the_confirmation() {
 }
 
 #[test]
-fn a_failure_counts_as_it_is_if_the_run_stops_during_the_confirmation() {
-    let mut run = bob_has_a_test(false);
-    run.fail(BOB);
-    assert_eq!(run.give_up().verdicts(), [failed(5).on(BOB)]);
-    assert_eq!(
-        run.end(HERE, 2, Outcome::Pass),
-        [over(&[], false)],
-        "the later result is ignored"
-    );
+fn a_held_failure_counts_when_the_run_stops_only_if_its_peer_has_passed_a_test() {
+    for (passes, verdicts) in [(0, vec![]), (1, vec![failed(5).on(BOB)])] {
+        let mut run = Run::new();
+        run.join(BOB, 1);
+        run.join(HERE, 1);
+        count_confirmed(&mut run, 0..passes, Outcome::Pass);
+        run.set_credit(HERE, 0);
+        run.find(plain([5]));
+        run.set_credit(HERE, 1);
+        run.fail(BOB);
+        assert_eq!(run.give_up().verdicts(), verdicts);
+    }
+}
+
+#[test]
+fn the_failures_of_a_peer_that_was_alone_are_checked_when_another_joins() {
+    let mut run = Run::new();
+    run.join(HERE, 0);
+    run.join(ADA, 1);
+    run.find(plain(0..4));
+    for _ in 0..4 {
+        assert_eq!(run.fail(ADA).verdicts().len(), 1);
+    }
+    run.lose(ADA);
+    run.join(BOB, 1);
+    run.handle(Input::AllFound);
+    while !run.all.ends_run() {
+        run.pass(BOB);
+    }
+    assert!(is_invalid(&run));
+}
+
+#[test]
+fn a_confirmed_failure_is_not_rerun_on_a_peer_that_may_pass_everything() {
+    let reruns = Reruns {
+        count: Some(1),
+        max_tests: 10,
+        ..Reruns::default()
+    };
+    let mut run = Run::with(SchedulerOptions {
+        reruns,
+        ..SchedulerOptions::default()
+    });
+    run.join(ADA, 1);
+    run.find_last(plain([5]));
+    run.join(BOB, 1);
+    run.fail(ADA);
+    let stranger = ExecutorId(9);
+    run.join_at(Place::Peer("eve".into()), stranger, 8);
+    assert_eq!(run.fail(BOB).given(), [(BOB, 5, 3)]);
 }
 
 /// Gives Bob one test after the other, which ends in the same way on both machines. Returns how many ran here too.

@@ -185,7 +185,7 @@ fn times_are_what_was_seen_here_and_what_a_peer_says() {
 }
 
 proptest! {
-    /// Each lease is explained once, with its test and attempt.
+    /// Each lease is explained once, with its test and attempt. An audit is not: it comes after the verdict.
     #[test]
     fn every_lease_is_explained(steps in prop::collection::vec((0..6_u8, 0..50_usize), 1..120)) {
         let mut run = with_history();
@@ -207,7 +207,18 @@ proptest! {
                 }
             };
         }
-        let mut given: Vec<_> = run.all.given().iter().map(|&(_, test, attempt)| (test, attempt)).collect();
+        let mut judged = Vec::new();
+        let mut given = Vec::new();
+        for effect in run.all.iter() {
+            match effect {
+                Effect::Tell(AggregatorMsg::Verdict { test, .. }) => judged.push(*test),
+                Effect::Assign { leases, .. } => {
+                    let open = leases.iter().filter(|lease| !judged.contains(&lease.test));
+                    given.extend(open.map(|lease| (lease.test.0, lease.attempt)));
+                }
+                _ => {}
+            }
+        }
         let mut said: Vec<_> = run.all.placements().iter().map(|placed| (placed.test.0, placed.attempt)).collect();
         given.sort_unstable();
         said.sort_unstable();

@@ -126,6 +126,8 @@ struct World {
     audits: bool,
     /// Whether that has made the run invalid.
     is_invalid: bool,
+    /// The tests whose verdict came from a peer. Only those can be audited.
+    judged_by_peers: BTreeSet<CaseId>,
     /// Whether each executor can run only one of the two builds.
     by_build: bool,
 }
@@ -175,6 +177,7 @@ impl World {
             failures: 0,
             given_up: 0,
             audits: false,
+            judged_by_peers: BTreeSet::new(),
             is_invalid: false,
             by_build,
         };
@@ -278,6 +281,9 @@ impl World {
                     earlier,
                     ..
                 }) => {
+                    if attempt.place != Place::Local {
+                        self.judged_by_peers.insert(test);
+                    }
                     let stopped = self.stopping;
                     assert!(
                         !of_withdrawn || !earlier.is_empty() || stopped,
@@ -348,7 +354,7 @@ impl World {
             assert_ne!(Some(build_of(lease.test)), lacks, "the build does not fit");
             let done = self.results.contains_key(&lease.test);
             assert!(
-                !done || self.audits,
+                !done || self.judged_by_peers.contains(&lease.test),
                 "a lease for a test that has its result"
             );
             let twice = executor
@@ -501,7 +507,10 @@ impl World {
                 }
             }
             Step::Suspect { executor } => {
-                if let Some(executor) = self.pick_executor(executor) {
+                // Only a connection can fall silent.
+                if let Some(executor) = self.pick_executor(executor)
+                    && !self.executors[&executor].local
+                {
                     self.handle(event(executor, ExecutorEventKind::Suspected));
                 }
             }

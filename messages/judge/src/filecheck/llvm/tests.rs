@@ -19,7 +19,6 @@ fn verdicts_are_those_of_llvm() {
         ("CHECK: a\nCHECK-NEXT: c", "a\nb\nc", false),
         ("CHECK: a\nCHECK-NEXT: b", "a b\nb", false),
         ("CHECK: a\nCHECK-NEXT: b", "a\n\rb", true),
-        ("CHECK: a[[X:b*]]\nCHECK: [[X]]", "a", false),
         ("CHECK: a\nCHECK-SAME: b", "a b", true),
         ("CHECK: a\nCHECK-SAME: b", "a\nb", false),
         ("CHECK: a\nCHECK-EMPTY:\nCHECK-NEXT: b", "a\n\nb", true),
@@ -83,6 +82,7 @@ fn what_is_invalid_or_not_implemented_fails_with_its_line() {
         assert!(why.contains("line 2 of the test"), "{line}: {why}");
         assert!(why.ends_with("not supported"), "{line}: {why}");
     }
+    assert!(why("CHECK: a[[X:b*]]\nCHECK: [[X]]", "a").ends_with("not supported"));
     assert!(why("CHECK-DAG: a\nCHECK-NEXT: b", "a\nb").contains("needs a CHECK line before it"));
 }
 
