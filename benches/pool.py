@@ -68,7 +68,7 @@ class Pool:
         return [event for event in map(json.loads, lines) if event["type"] == kind]
 
     def joined(self):
-        return [event for event in self.events("peer") if event["part"] == "joined"]
+        return [event for event in self.events("peer_changed") if event["part"] == "joined"]
 
     def finish(self, process):
         if process.wait() != 0:
@@ -144,7 +144,8 @@ def pool(options, work):
                 served = {event["peer"] for event in workers.joined()}
                 need(len(served) == 4, "time for all four workers to join the first run")
             if number == 1:
-                resent = sum(event["sent_bytes"] for event in workers.joined())
+                # The log leaves out a count of zero.
+                resent = sum(event.get("sent_bytes", 0) for event in workers.joined())
             for store in (work / "stores").glob("*/*/blobs"):
                 largest = max(largest, int(run(["du", "-sb", store], good=(0, 1)).split()[0]))
     yield Row("a pool of four workers: bytes sent in the second run", resent, target=0)
