@@ -115,11 +115,7 @@ fn ran_here_though_peers_were_there() {
         &["mjsunit/a"],
         &["PASS on this machine", "no peer was ready then"],
     );
-    says(
-        &tree,
-        &["--peers"],
-        &["1 of its results were confirmed"],
-    );
+    says(&tree, &["--peers"], &["1 of its results were confirmed"]);
     says(
         &tree,
         &["--peers"],
