@@ -359,7 +359,7 @@ impl Project {
             ),
             Some(shell) => add(engine, format!("shell = {}", quoted(shell))),
             None if self.needs_host() || self.has_suites => {
-                add(engine, "# shell = \"build/myjs\"".into())
+                add(engine, "# shell = \"build/myjs\"".into());
             }
             None => {}
         }

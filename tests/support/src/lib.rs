@@ -279,9 +279,11 @@ impl Fixture {
             .unwrap()
     }
 
-    /// Returns the processes that have this tree in their environment.
+    /// Returns the processes that have this tree in their environment, or their store in it. Only root can read the environment
+    /// of a worker.
     pub fn processes(&self) -> Vec<u32> {
         let wanted = format!("FIXTURE={}", self.dir.path().display());
+        let store = format!("--store={}", self.path("store").display());
         let mut found = Vec::new();
         for entry in fs::read_dir("/proc").unwrap().flatten() {
             let Some(pid) = entry
@@ -291,11 +293,13 @@ impl Fixture {
             else {
                 continue;
             };
-            let environ = fs::read(entry.path().join("environ")).unwrap_or_default();
-            if environ
-                .split(|byte| *byte == 0)
-                .any(|variable| variable == wanted.as_bytes())
-            {
+            let has = |file: &str, wanted: &str| {
+                let words = fs::read(entry.path().join(file)).unwrap_or_default();
+                words
+                    .split(|byte| *byte == 0)
+                    .any(|word| word == wanted.as_bytes())
+            };
+            if has("environ", &wanted) || has("cmdline", &store) {
                 found.push(pid);
             }
         }
