@@ -122,7 +122,7 @@ fn run_script_engine(script: &str) -> (Ran, Ran) {
     let home = Fixture::new();
     tree.program(
         "engine",
-        &format!("#!/bin/sh\n[ \"$1\" = --version ] || exit 0\n{script}"),
+        format!("#!/bin/sh\n[ \"$1\" = --version ] || exit 0\n{script}"),
     );
     let args = [LISTEN, "--local-jobs=0", "--infra-wait=1"];
     let (run, address) = listening(&tree.root(), &home, &args);

@@ -111,7 +111,7 @@ impl Audit {
                 self.close(room, *executor, "the executor died");
             }
             ExecutorEventKind::Lost { .. } | ExecutorEventKind::Drained => {
-                self.close(room, *executor, "the executor was lost")
+                self.close(room, *executor, "the executor was lost");
             }
             _ => {}
         }
