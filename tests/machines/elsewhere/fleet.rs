@@ -9,7 +9,7 @@ use support::{Fixture, Ran, says};
 use super::join::{LISTEN, ended, listening, worker};
 
 /// Returns a tree of 90 tests: every 15th fails, and so do those of `known.txt`. On a worker with the variable `FROM`, the tests
-/// from that number on exit with `CODE` at once.
+/// from that number on exit with `CODE` at once. Otherwise they are slow enough that a worker which joins late gets some.
 fn mixed_tree() -> Fixture {
     let tree = Fixture::new();
     let mut known = String::new();
@@ -18,7 +18,7 @@ fn mixed_tree() -> Fixture {
         let wrong = format!(r#"[ "$FROM" ] && [ {number} -ge "$FROM" ] && exit $CODE"#);
         tree.test(
             &format!("t{number}"),
-            &format!("{wrong}\nsleep 0.03; exit {}", u8::from(fails)),
+            &format!("{wrong}\nsleep 0.2; exit {}", u8::from(fails)),
         );
         if number % 10 == 3 {
             known += &format!("mjsunit/t{number}\n");
@@ -102,8 +102,11 @@ fn random_wrong_workers_cause_no_wrong_verdict_once_they_are_caught() {
         let wrong = [(0, 1), (0, 0), (dice.usize(30..70), 1)][dice.usize(..3)];
         let (ran, home) = run_with_wrong_worker(&[jobs], 2, dice.usize(10..30), wrong);
         let is_caught = ran.all().contains("gets no more tests");
+        let has_joined = ran.all().matches(" joined (").count() == 3;
         let is_invalid = !home.path("junit.xml").exists();
-        println!("seed {seed}: {jobs} {wrong:?}: caught {is_caught}, invalid {is_invalid}");
+        println!(
+            "seed {seed}: {jobs} {wrong:?}: joined {has_joined}, caught {is_caught}, invalid {is_invalid}"
+        );
         match wrong {
             (_, 0) if is_invalid => says(&ran, 5, &["disagrees with other machines"]),
             // It has had too few of the known failures.

@@ -11,7 +11,7 @@ use flotilla_messages::{EventKind, Place, StopReason};
 use super::SchedulerCore;
 use super::assign::taken_back;
 use super::ballot::Class;
-use super::confirm::{Confirmation, Purpose};
+use super::confirm::{Confirmation, MAX_PROLONGATION, Purpose};
 use super::effect::Effect;
 use super::executors::Executor;
 use super::table::Index;
@@ -25,6 +25,7 @@ const MAX_ATTEMPTS: usize = 12;
 impl SchedulerCore {
     /// Remembers whose word a verdict rests on.
     pub(super) fn note_verdict(&mut self, index: Index, attempt: &Attempt) {
+        self.trust.has_quick_tests |= attempt.duration() <= MAX_PROLONGATION;
         self.rest_on(&attempt.place, index, Class::of(attempt));
     }
 

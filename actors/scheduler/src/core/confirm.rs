@@ -21,7 +21,7 @@ use crate::aggregator::Attempt;
 use crate::options::ConfirmFailures;
 
 /// An expected result that took longer than this is no sample once no test waits: the run would be longer by as much.
-const MAX_PROLONGATION: Duration = Duration::from_secs(2);
+pub(super) const MAX_PROLONGATION: Duration = Duration::from_secs(2);
 /// How often each peer runs a test on which they disagree, besides its `--retries`. The second time can show that the test is
 /// flaky.
 const MAX_ROUNDS: usize = 2;
@@ -287,7 +287,8 @@ impl SchedulerCore {
             return true;
         };
         let results = confirmation.ballot.count_from(&executor.place);
-        if confirmation.purpose == Purpose::Audit && *peer == confirmation.peer {
+        if confirmation.purpose == Purpose::Audit && !self.trust.may_audit(peer, &confirmation.peer)
+        {
             false
         } else if self.runs_locally(index) {
             let is_reliable = self.trust.get(peer).is_some_and(TrackRecord::is_reliable);
@@ -438,7 +439,10 @@ impl SchedulerCore {
                 continue;
             };
             if Class::of(result) == class {
-                self.trust.of(peer).count_confirmed(result);
+                let record = self.trust.of(peer);
+                // Audits may be waiting for a peer that can pass tests.
+                self.confirmations.is_stale |= !record.has_passed() && result.is_pass();
+                record.count_confirmed(result);
                 continue;
             }
             if Class::of(result) == Class::Expected {

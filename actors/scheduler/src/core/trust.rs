@@ -87,9 +87,14 @@ impl TrackRecord {
         self.confirmed_unexpected > 0
     }
 
+    /// Whether a pass of the peer was confirmed since it was last overruled.
+    pub(super) fn has_passed(&self) -> bool {
+        self.confirmed_passes > 0
+    }
+
     /// Whether the peer is known not to fail every test, and nothing speaks against it.
     pub(super) fn can_pass(&self) -> bool {
-        self.confirmed_passes > 0 && self.differences == 0
+        self.has_passed() && self.differences == 0
     }
 
     pub(super) fn is_discredited(&self) -> bool {
@@ -117,6 +122,8 @@ pub(super) struct Trust {
     pub(super) policy: ConfirmFailures,
     /// The number of unexpected results, of all peers, that were confirmed.
     pub(super) confirmed_unexpected: u32,
+    /// Whether any test was quick enough to be confirmed without prolonging the run.
+    pub(super) has_quick_tests: bool,
     peers: BTreeMap<String, TrackRecord>,
 }
 
@@ -136,6 +143,14 @@ impl Trust {
         self.peers.entry(peer.to_owned()).or_default()
     }
 
+    /// Whether `auditor` may reproduce the verdicts of `peer`. Nobody confirms an audit, so those of a discredited peer must not
+    /// go to a newcomer that may fail everything too.
+    pub(super) fn may_audit(&self, auditor: &str, peer: &str) -> bool {
+        let is_discredited = self.get(peer).is_some_and(TrackRecord::is_discredited);
+        let has_passed = self.get(auditor).is_some_and(TrackRecord::has_passed);
+        auditor != peer && (has_passed || !is_discredited)
+    }
+
     /// Returns the peers that [were alone](TrackRecord::was_alone).
     pub(super) fn once_alone(&self) -> Vec<String> {
         let peers = self.peers.iter().filter(|(_, record)| record.was_alone);
@@ -149,9 +164,12 @@ impl Trust {
         result: &Attempt,
         is_costly: bool,
     ) -> Option<Confirmer> {
+        // Otherwise a peer that got only the longest tests would double the time of the run. If all tests are long, that is the
+        // only way to check it.
+        let is_spared = is_costly && self.has_quick_tests;
         let record = self.of(peer);
         let taken = record.confirmed_passes + record.open_expected;
-        if result.is_pass() && taken < FIRST_CONFIRMED {
+        if result.is_pass() && taken < FIRST_CONFIRMED && !is_spared {
             return Some(Confirmer::AnyReliable);
         }
         record.seen_expected += 1;

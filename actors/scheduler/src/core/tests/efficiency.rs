@@ -113,16 +113,11 @@ impl World {
         }
     }
 
-    fn with_history(self) -> Self {
-        self.with_history_and(ConfirmFailures::default())
-    }
-
-    fn with_history_and(mut self, confirm_failures: ConfirmFailures) -> Self {
+    fn with_history(mut self) -> Self {
         let length = self.length;
         let expected_duration = Box::new(move |test| Some(length(test)));
         self.core = SchedulerCore::new(SchedulerOptions {
             expected_duration,
-            confirm_failures,
             ..SchedulerOptions::default()
         });
         self
@@ -488,8 +483,7 @@ fn what_is_known_of_lengths_shortens_the_end() {
 #[test]
 fn a_few_long_tests_start_at_once_on_different_machines() {
     let length = |test| Duration::from_millis(if test < 4 { 10_000 } else { 250 });
-    // The long tests are the first passes of their machines, which would be confirmed.
-    let mut world = World::new(peers(4, 2), length).with_history_and(ConfirmFailures::Off);
+    let mut world = World::new(peers(4, 2), length).with_history();
     let took = world.run(164);
     check("4 tests of 10 s, 160 of 0.25 s", took, 10.0, 1.10);
 }

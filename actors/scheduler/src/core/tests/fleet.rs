@@ -305,9 +305,10 @@ impl History {
     }
 }
 
-fn check_wrong_machines(histories: u64) {
+fn check_wrong_machines(seeds: impl Iterator<Item = u64> + Clone) {
+    let histories = seeds.clone().count();
     let (mut went_bad, mut missed, mut invalid) = (0, 0, 0);
-    for seed in 0..histories {
+    for seed in seeds {
         let history = History::play(seed, false);
         for machine in &history.machines {
             let is_caught = machine.is_out || history.is_invalid;
@@ -343,13 +344,14 @@ fn check_wrong_machines(histories: u64) {
 
 #[test]
 fn wrong_machines_are_discredited_and_none_of_their_results_counts_unconfirmed() {
-    check_wrong_machines(300);
+    // In the last one, a machine that fails everything joins while the verdicts of another one are audited.
+    check_wrong_machines((0..100).chain([7373]));
 }
 
 #[test]
 #[ignore = "slow: .ci/full long"]
 fn wrong_machines_are_discredited_in_ten_thousand_histories() {
-    check_wrong_machines(10_000);
+    check_wrong_machines(0..10_000);
 }
 
 #[test]
