@@ -96,10 +96,10 @@ def wast(files):
 
 
 def subtests(test):
-    harness = [subtest["status"] for subtest in test["process"].get("subtests", {}).get("results", []) if subtest.get("name") is None]
-    if harness != ["PASS"]:
+    *named, harness = test["process"].get("subtests", {}).get("results") or [{"status": None}]
+    if harness["status"] != "PASS" or "name" in harness:
         return ["unusable"]
-    return [subtest["status"].lower() for subtest in test["process"]["subtests"]["results"] if subtest.get("name") is not None]
+    return [subtest["status"].lower() for subtest in named]
 
 
 def filecheck():
@@ -134,6 +134,8 @@ def filecheck():
 def compare(own_runner, suite, files, result, *options):
     files = random.Random(1).sample(sorted(files), min(SAMPLE, len(files)))
     theirs = timed("own runner", own_runner, files)
+    if not theirs:
+        sys.exit("the project's own runner has run no test")
     worker = ["--local-jobs=0", "--confirm-failures=off", "--launch", f"{runner} worker --store {work}/store"]
     differences = 0
     for label, machines in [("runner", ["--no-network"]), ("runner with a worker", worker)]:

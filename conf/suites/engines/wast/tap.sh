@@ -10,14 +10,14 @@ cat log >&2
 awk -v prefix="$file:" '
   FILENAME == ARGV[1] { sub(/^[ \t]+/, ""); gsub(/[\\#]/, "\\\\&"); source[FNR] = substr($0, 1, 200); next }
   FILENAME == ARGV[2] {
-    if (index($0, prefix) == 1 && $0 !~ / passed:/) failure[substr($0, length(prefix) + 1) + 0] = substr($0, length(prefix) + 1)
+    # As in the count of spectest-interp, calling into a module that did not load is no failure by itself.
+    if (index($0, prefix) == 1 && $0 !~ / passed:|: unknown invoke /) failure[substr($0, length(prefix) + 1) + 0] = substr($0, length(prefix) + 1)
     if (/^[0-9]+\/[0-9]+ tests passed/) { split($1, counts, "/"); has_ended = 1 }
     next
   }
   match($0, /"line": [0-9]+/) && !/"type": "register"/ {
     line = substr($0, RSTART + 8) + 0
-    # As in the count of spectest-interp, a module that does not load fails only the assertions about it.
-    has_failed = line in failure && !/"type": "module"/
+    has_failed = line in failure
     print (has_failed ? "not ok" : "ok"), ++total, "-", source[line]
     if (has_failed) { failed++; print "  ---\n  message: line " failure[line] "\n  ..." }
   }
