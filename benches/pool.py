@@ -123,7 +123,7 @@ def many_workers(options, work):
 def pool(options, work):
     """four restarting workers serve 20 runs with a new engine each, of which every fourth is killed"""
     runs = 4 if options.quick else 20
-    root = tree(work, 40, "exec sleep 0.2", os.urandom(100_000_000))
+    root = tree(work, 80, "exec sleep 0.2", os.urandom(100_000_000))
     limit = 1 << 30
     largest = 0
     with Pool(options, work) as workers:
@@ -142,6 +142,7 @@ def pool(options, work):
                 workers.finish(process)
             if number == 0:
                 served = {event["peer"] for event in workers.joined()}
+                need(any(event.get("sent_bytes") for event in workers.joined()), "events that count the bytes that are sent")
                 need(len(served) == 4, "time for all four workers to join the first run")
             if number == 1:
                 # The log leaves out a count of zero.
