@@ -7,9 +7,14 @@
   var codeAt = Function.prototype.call.bind(String.prototype.charCodeAt);
   var apply = Function.prototype.call.bind(Function.prototype.apply);
   var toText = String;
+  var toJson = JSON.stringify;
   var setTimer = scope.setTimeout;
-  var write = host.write || (scope.console && console.log ? console.log.bind(console) : print);
+  // Some runtimes have both, and send console.log to standard error.
+  var write = host.write || scope.print || console.log.bind(console);
   var exit = host.exit || (runtime.exit ? runtime.exit.bind(runtime) : scope.quit);
+  // On Node and its relatives, console.log may leave lines in a buffer, which exiting would discard.
+  var stream = !host.write && runtime.stdout && runtime.stdout.write ? runtime.stdout : null;
+  var flush = stream ? stream.write.bind(stream, "") : null;
   var define = function (name, value) {
     Object.defineProperty(scope, name, { value: value, writable: true, configurable: true });
   };
@@ -28,19 +33,11 @@
     }
   }
 
-  if (plan.trial) {
-    evaluate([{ path: "", text: "var trial = 1;" }], function (error) { throw error; });
-    if (host.read && typeof (host.read(plan.root + plan.harness) || "")[0] !== "number") {
-      throw new Error("the function `read` of [wpt] does not return the bytes of a file");
-    }
-    if (scope.trial === 1) write(plan.trial);
-    return;
-  }
-
   // Records, as messages/judge/src/subtests/records.rs reads them.
   var mark = "@" + Math.random().toString(36).slice(2) + Math.random().toString(36).slice(2);
   var SUBTEST = ["PASS", "FAIL", "TIMEOUT", "NOTRUN", "PRECONDITION_FAILED"];
   var HARNESS = ["PASS", "ERROR", "TIMEOUT", "PRECONDITION_FAILED"];
+  var NOT_RUN = 3;
   var DIGITS = "0123456789abcdef";
   var isComplete = false;
 
@@ -50,7 +47,8 @@
 
   function describe(value) {
     try {
-      return toText(value);
+      var text = toText(value);
+      return text === "[object Object]" ? toJson(value) : text;
     } catch (error) {
       return "a value that has no text";
     }
@@ -70,11 +68,24 @@
     return result + (i < text.length ? '..."' : '"');
   }
 
-  function finish(record) {
+  function record(fields) {
+    if (!isComplete) write(mark + "\t" + fields);
+  }
+
+  function finish(fields) {
     if (isComplete) return;
+    record(fields);
     isComplete = true;
-    write(mark + "\t" + record);
-    if (exit) exit(0);
+    if (!exit) return;
+    var leave = function () { exit(0); };
+    if (flush) flush(leave);
+    // gjs cannot leave a nested event loop from a promise job.
+    else if (host.loop && setTimer) setTimer(leave, 0);
+    else leave();
+  }
+
+  function skip(reason) {
+    finish("skip\t" + quoted(reason, 1000));
   }
 
   function finishHarness(status, message) {
@@ -118,14 +129,22 @@
     return kept.join("/").replace(/^\/?/, "/");
   }
 
-  // Returns the bytes of a file of the checkout, or null.
+  // Returns the bytes of a file of the checkout, or null. After a skip, the test may go on, but nothing more is recorded.
   function read(path) {
-    if (!host.read) finish("skip\t" + quoted("the host cannot read the files that the test fetches; see 'runner help wpt'", 100));
+    if (!host.read) skip("the test fetches a file, and the host has no function `read`; see 'runner help wpt'");
+    if (/^[^?#]*\.py($|[?#])|[?&]pipe=/.test(path)) skip("the test fetches " + path + ", which needs WPT's server (tools/serve)");
     try {
       return host.read(plan.root + decodeURIComponent(path.replace(/[?#].*/, "")));
     } catch (error) {
       return null;
     }
+  }
+
+  // The smoke test also checks `read`. Otherwise a wrong one would look like missing files to all tests.
+  function checkRead() {
+    var bytes = read(plan.harness.path);
+    if (bytes && typeof bytes[0] === "number") return;
+    finishHarness("ERROR", "the host's function `read` does not return the bytes of " + plan.root + plan.harness.path + " as a Uint8Array");
   }
 
   function decode(bytes) {
@@ -179,6 +198,19 @@
     return listeners;
   }
 
+  // Makes a global function report the errors of the callback that it gets.
+  function catchErrors(name, onError) {
+    var own = scope[name];
+    if (!own) return;
+    scope[name] = function (callback) {
+      var args = arguments;
+      if (typeof callback === "function") args[0] = function () {
+        try { apply(callback, this, arguments); } catch (error) { onError(error); }
+      };
+      return apply(own, this, args);
+    };
+  }
+
   function listenForErrors(onError, onRejection) {
     if (runtime.on) {
       runtime.on("uncaughtException", onError);
@@ -186,44 +218,78 @@
     } else if (scope.addEventListener) {
       addEventListener("error", function (event) { event.preventDefault(); onError(event.error); });
       addEventListener("unhandledrejection", function (event) { event.preventDefault(); onRejection(event.reason); });
+    } else {
+      // Some runtimes only log an error in a callback, and go on.
+      ["setTimeout", "setInterval", "queueMicrotask"].forEach(function (name) { catchErrors(name, onError); });
     }
+  }
+
+  // Returns the line of the test's own file in which a subtest has failed, or 0. Only scripts with a name have one.
+  function lineOf(test) {
+    try {
+      var file = plan.scripts[plan.scripts.length - 1].path + ":";
+      return +/^\d+/.exec(test.stack.split(file)[1])[0];
+    } catch (error) {
+      return 0;
+    }
+  }
+
+  // Records each subtest when it is created, when it starts and when it ends, so that one that never ends is known too.
+  function listenForSubtests() {
+    // The harness counts from 0 or from 1, depending on its age.
+    var known = Object.create(null), count = 0;
+    function recordStatus(test, message, line) {
+      var subtest = known[test.index];
+      subtest.status = test.status;
+      record("status\t" + subtest.index + "\t" + SUBTEST[test.status] + "\t" + quoted(message, 1000) + "\t" + line);
+    }
+    // The harness calls this at the creation, and before each step.
+    add_test_state_callback(function (test) {
+      if (!known[test.index]) {
+        known[test.index] = { index: count++, status: NOT_RUN };
+        record("subtest\t" + quoted(test.name, 10000));
+      } else if (known[test.index].status !== test.status) recordStatus(test, "", 0);
+    });
+    add_result_callback(function (test) { recordStatus(test, test.message, test.stack ? lineOf(test) : 0); });
   }
 
   // The harness takes the page for loaded at the next promise job, so all of this must happen in one go.
   function start() {
     var listeners = loadHarness();
     if (isComplete) return;
-    add_result_callback(function (test) {
-      write(mark + "\tsubtest\t" + SUBTEST[test.status] + "\t" + quoted(test.name, 10000) + "\t" + quoted(test.message, 1000));
-    });
+    listenForSubtests();
     add_completion_callback(function (_, harness) {
-      var report = function () { finishHarness(HARNESS[harness.status], harness.message); };
-      // A runtime tells of a rejected promise only after the promise jobs. The harness then changes its status.
+      var report = function () {
+        if (plan.isSmokeTest) checkRead();
+        finishHarness(HARNESS[harness.status], harness.message);
+      };
+      // A runtime reports a rejected promise only after the promise jobs. The harness then changes its status.
       if (setTimer) setTimer(report, 0);
       else report();
     });
-    // The harness tells of an error only when it completes, which a file that hangs never does.
-    var hasToTell = true;
-    // The harness keeps to itself whether the file allows errors.
+    // The harness reports only its last error, and only when it completes, which a file that hangs never does.
+    var allowsErrors = false;
+    // It also keeps to itself whether the file allows errors.
     ["setup", "promise_setup"].forEach(function (name) {
       var own = scope[name];
       if (!own) return;
       scope[name] = function (first, second) {
         var properties = second || first;
-        if (properties && properties.allow_uncaught_exception) hasToTell = false;
+        if (properties && properties.allow_uncaught_exception) allowsErrors = true;
         return apply(own, this, arguments);
       };
     });
-    var tell = function (error) {
-      if (hasToTell) write(mark + "\terror\t" + quoted(error, 1000));
-      hasToTell = false;
+    // The harness turns this kind of error into the status PRECONDITION_FAILED.
+    var Unsupported = scope.OptionalFeatureUnsupportedError;
+    var recordError = function (error) {
+      if (!allowsErrors && !(Unsupported && error instanceof Unsupported)) record("error\t" + quoted(error, 1000));
     };
     var onError = function (error) {
-      tell(error);
+      recordError(error);
       listeners.error({ message: describe(error), error: error });
     };
     listenForErrors(onError, function (reason) {
-      tell(reason);
+      recordError(reason);
       listeners.unhandledrejection({ reason: reason });
     });
     stay();
@@ -239,9 +305,11 @@
   }
 
   write("Flotilla:Subtests:" + mark);
+  plan.ports.forEach(function (pair) { record("port\t" + pair[0] + "\t" + pair[1]); });
   var served = plan.scripts.filter(function (script) { return script.served; });
   if (plan.problem) finishHarness("ERROR", plan.problem);
   else if (served.length === 0) start();
   else Promise.resolve().then(function () { return Promise.all(served.map(fetchScript)); })
     .then(start, function (error) { finishHarness("ERROR", error); });
+  if (host.loop) host.loop();
 })

@@ -20,7 +20,7 @@ fuzz_target!(|printed: &[u8]| {
     let judgement = judged(&[begin, printed]);
     assert_eq!(judgement.outcome == Outcome::Pass, judgement.why.is_none());
     if !printed.contains(&b'@') {
-        let end = b"@\tsubtest\tFAIL\t\"a\"\t\"\"\n@\tharness\tPASS\t\"\"\n";
+        let end = b"@\tsubtest\t\"a\"\n@\tstatus\t0\tFAIL\t\"\"\t0\n@\tharness\tPASS\t\"\"\n";
         assert_eq!(judged(&[begin, printed, end]).outcome, Outcome::Fail);
     }
 });

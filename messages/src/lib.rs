@@ -60,7 +60,7 @@ pub use case::service::{self, Service};
 pub use case::warm::{self, WarmRun};
 pub use case::{
     Arg, CaseId, Expectation, LeaseId, MarkedFlaky, ProcessSetup, Program, SetupCommand, Streams,
-    Supplied, TestCase, TestContent, Trial,
+    Supplied, TestCase, TestContent, Trial, TrialKind,
 };
 pub use confinement::Extent;
 pub use datagram::{Datagram, DatagramError, DatagramKind, Presence};

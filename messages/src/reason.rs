@@ -116,13 +116,15 @@ fn find_unescaped(text: &str, wanted: char) -> Option<usize> {
     })
 }
 
-/// Replaces each path by `FILE`, and each number and address by `N`. Exit codes and signals are causes themselves.
+/// Replaces each path by `FILE`, and each number, address and UUID by `N`. Exit codes and signals are causes themselves.
 fn without_numbers(text: &str) -> String {
     let mut words = Vec::new();
     let mut previous = "";
     for word in text.split(' ') {
         let bare = word.trim_start_matches(['(', '-', '\'', '`']);
-        let is_number = bare.starts_with(|char: char| char.is_ascii_digit()) || word.contains("0x");
+        let is_number = bare.starts_with(|char: char| char.is_ascii_digit())
+            || word.contains("0x")
+            || has_uuid(word);
         words.push(if is_path(bare) {
             "FILE"
         } else if is_number && !matches!(previous, "code" | "signal") {
@@ -133,6 +135,11 @@ fn without_numbers(text: &str) -> String {
         previous = word;
     }
     words.join(" ")
+}
+
+fn has_uuid(word: &str) -> bool {
+    let mut runs = word.split(|char: char| !char.is_ascii_hexdigit() && char != '-');
+    runs.any(|run| run.len() == 36 && run.matches('-').count() == 4)
 }
 
 /// Whether a word is a path, or the name of a file with a line.
@@ -195,6 +202,7 @@ mod tests {
                 "cannot open '$TMPDIR/1/a' at pc=0x7f12 (a.c:12)",
                 "cannot open FILE at N FILE",
             ),
+            ("bad token=a3078534-b840-4c1d-9e2f-0123456789ab", "bad N"),
             ("ended with exit code 3\nmore", "ended with exit code 3"),
         ];
         for (text, cause) in cases {

@@ -1,15 +1,17 @@
 //! Results below a test: one file of the Web Platform Tests has many subtests, and so has a test that prints TAP.
 //!
 //! The file stays the unit that is scheduled, and it passes if each subtest ends as a [`SubtestRule`] says, or else
-//! passes. The harness counts as one more subtest, which has no name.
+//! passes. The harness counts as one more subtest. It has no name, unless it reports errors: each of those is a result
+//! that is named after its cause, so that a known error does not hide a different one.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::Verdict;
 use crate::name::quote;
 use crate::outcome::Outcome;
+use crate::untrusted::{SHORT, untrusted_text};
+use crate::{Reason, Verdict};
 
 /// How a subtest or the harness has ended. The words are those of testharness.js, apart from the last three.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -18,9 +20,9 @@ pub enum SubtestStatus {
     Pass,
     /// An assertion has failed, or the subtest has thrown.
     Fail,
-    /// The test has called `timeout()` before this had ended.
+    /// The subtest started and never finished, or the test called `timeout()` before the harness completed.
     Timeout,
-    /// The harness has ended before the subtest began.
+    /// The subtest was created and never started.
     NotRun,
     /// An optional feature is missing.
     PreconditionFailed,
@@ -82,18 +84,22 @@ pub fn split_variant(name: &str) -> (&str, &str) {
 
 /// The word for the harness in the place of a subtest's name.
 pub const HARNESS_WORD: &str = "harness";
+/// The start of the name of a harness error.
+pub const ERROR_PREFIX: &str = "harness: ";
 /// The word by which a list allows a subtest to have no result.
 pub const MISSING_WORD: &str = "MISSING";
 
 /// The result of a subtest, or of the harness.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Subtest {
-    /// The name, which is unique in its file; `None` for the harness.
+    /// The name, which is unique in its file; `None` for the harness, unless this is one of its errors.
     pub name: Option<String>,
     /// How it has ended.
     pub status: SubtestStatus,
     /// Why it has not passed; empty if that is not known.
     pub message: String,
+    /// The line of the test's file in which it failed, from 1, if that is known.
+    pub line: Option<usize>,
     /// Whether the rules allow this status.
     pub as_expected: bool,
 }
@@ -105,8 +111,26 @@ impl Subtest {
             name,
             status,
             message,
+            line: None,
             as_expected: true,
         }
+    }
+
+    /// Creates the result for an error outside of all subtests.
+    pub fn harness_error(message: String) -> Self {
+        let cause = untrusted_text(Reason::parse(&message).cause(), SHORT);
+        let name = format!("{ERROR_PREFIX}{cause}");
+        Self::new(Some(name), SubtestStatus::Error, message)
+    }
+
+    /// Whether this is a result of the harness, and not that of a subtest.
+    pub fn is_of_harness(&self) -> bool {
+        self.name.is_none() || self.status == SubtestStatus::Error
+    }
+
+    /// Whether the subtest never finished.
+    pub fn is_unfinished(&self) -> bool {
+        matches!(self.status, SubtestStatus::Timeout | SubtestStatus::NotRun)
     }
 
     /// Returns the name as lists have it: in quotes, or [`HARNESS_WORD`].
@@ -131,7 +155,7 @@ impl Subtest {
 /// All results of one run of a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Subtests {
-    /// The subtests in the order of their ends, and last the [harness](Self::harness).
+    /// The subtests in the order of their creation, followed by the results of the [harness](Self::harness).
     pub results: Vec<Subtest>,
     /// The [labels](SubtestRule::label) of the rules that must match, and do not.
     pub missing: Vec<String>,
@@ -140,14 +164,14 @@ pub struct Subtests {
 }
 
 impl Subtests {
-    /// Returns the results without that of the harness.
+    /// Returns the results without those of the harness.
     pub fn named(&self) -> impl Iterator<Item = &Subtest> {
-        self.results.iter().filter(|result| result.name.is_some())
+        self.results.iter().filter(|result| !result.is_of_harness())
     }
 
-    /// Returns the result of the harness, unless the process has crashed or timed out without an uncaught error.
+    /// Returns the last result of the harness, unless the process has crashed or timed out without an uncaught error.
     pub fn harness(&self) -> Option<&Subtest> {
-        self.results.last().filter(|result| result.name.is_none())
+        self.results.last().filter(|result| result.is_of_harness())
     }
 
     /// Whether the harness has ended without an error, so that no subtest can be lacking.
@@ -177,8 +201,8 @@ impl Subtests {
 pub struct SubtestExpectation {
     /// The rules. Of those that match, the last name counts, or else the last pattern.
     pub rules: Vec<SubtestRule>,
-    /// The outcomes that are expected of the process. If it crashes or times out as expected, an unexpected result among
-    /// the subtests that ended before makes the outcome FAIL.
+    /// The outcomes that are expected of the process. If it crashes or times out as expected, an unexpected result of
+    /// a subtest makes the outcome FAIL.
     pub process: Vec<Outcome>,
 }
 

@@ -76,9 +76,9 @@ pub use syntax::filter::{FilterError, TestFilter, TestProperty};
 pub use syntax::frontmatter::FrontmatterError;
 pub use syntax::shlex::split as split_words;
 pub use test262::{
-    Edition, Frontmatter, Hints, Host, HostCheck, SUITE as TEST262, ShellProbe, area,
+    CheckResult, Edition, Frontmatter, Hints, Host, SUITE as TEST262, ShellProbe, area,
     fetch_command as test262_fetch_command, is_root as is_test262, proposed,
     submodule as test262_submodule,
 };
 pub use v8::adapted_sanitizer_options;
-pub use wpt::{SUITE as WPT, is_root as is_wpt};
+pub use wpt::{SUITE as WPT, check_host as check_wpt_host, is_root as is_wpt};

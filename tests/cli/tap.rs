@@ -34,7 +34,7 @@ fn a_new_failure_in_a_file_with_known_ones_is_named_in_all_reports() {
         printing("1..3\nnot ok old\nnot ok new\nok other\n"),
     );
     let ran = tree.subcommand(&["--junit=junit.xml", "--json-report=after"]);
-    says(&ran, 1, &["\"new\" is FAIL"]);
+    says(&ran, 1, &["FAIL \"new\""]);
     assert!(text(&tree, "junit.xml").contains("&quot;new&quot; is FAIL"));
     says(
         &tree.subcommand(&["diff", "before", "after"]),
@@ -44,7 +44,7 @@ fn a_new_failure_in_a_file_with_known_ones_is_named_in_all_reports() {
 
     // A line for the whole file would excuse every failure in it.
     tree.file("known.txt", "s/a FAIL");
-    says(&tree.subcommand(&[]), 1, &["\"new\" is FAIL"]);
+    says(&tree.subcommand(&[]), 1, &["FAIL \"new\""]);
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn the_other_keys_of_the_judge_are_about_the_harness() {
     says(
         &tree.subcommand(&[]),
         1,
-        &["harness is ERROR: stderr contains"],
+        &["ERROR harness\n    stderr contains"],
     );
 }
 
@@ -105,7 +105,7 @@ fn the_test_runner_of_node_needs_no_script() {
         &ran,
         1,
         &[
-            "sum > fails\" is FAIL",
+            "FAIL \"sum > fails\"",
             "1 is not 2",
             "1 passed",
             "2 skipped",
@@ -117,5 +117,5 @@ fn the_test_runner_of_node_needs_no_script() {
         "test/s/a.mjs",
         source.replace("#1', () => {", "#1', () => { throw 1;"),
     );
-    says(&tree.subcommand(&[]), 1, &["sum > passes #1\" is FAIL"]);
+    says(&tree.subcommand(&[]), 1, &["FAIL \"sum > passes #1\""]);
 }

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use insta::assert_snapshot;
+use support::runs::without_date;
 use support::test262::{LEFT_OUT, checkout, verdicts};
 use support::{Fixture, Ran, json, runner_path, until};
 
@@ -472,7 +473,7 @@ fn a_run_is_summed_up_by_area_and_edition() {
     assert_snapshot!("conformance_on_the_console", rows.join("\n"));
     assert_snapshot!(
         "conformance_in_markdown",
-        tree.redact(&fs::read_to_string(markdown).unwrap())
+        without_date(&tree.redact(&fs::read_to_string(markdown).unwrap()))
     );
     tree.run(&["--conformance", file.to_str().unwrap(), "built-ins"]);
     let summary = json(&file);

@@ -6,6 +6,9 @@
     tests/conformance/wpt.py confirm CHECKOUT SHELL [--report FILE] [--count 50]
         Runs a random sample of the failing subtests again without runner and its driver: the harness, the scripts and the
         test are one plain file. The sample has only subtests that pass on --other-shell, so that no driver explains them.
+    tests/conformance/wpt.py served CHECKOUT SHELL --report FILE [--count 30] [--repeat TEST]
+        The same for tests that need the server, which this starts on WPT's usual ports with a certificate from openssl.
+        With --repeat, runs that test --count times instead, and prints the subtests whose status varies.
     tests/conformance/wpt.py deno CHECKOUT EXPECTATIONS [--report FILE]
         Sorts the differences from Deno's own lists (tests/wpt/runner/expectations in its repository) by kind.
 
@@ -14,16 +17,21 @@
 
 import argparse
 import collections
+import concurrent.futures
+import contextlib
 import json
 import os
 import random
 import re
 import shutil
+import signal
+import socket
 import subprocess
 import sys
 import tempfile
 import time
 import urllib.parse
+import urllib.request
 from pathlib import Path
 
 # What Node's scripts in test/wpt prepare, by the beginnings of the tests that depend on it.
@@ -34,14 +42,19 @@ PREPARED = {
     "/webstorage/": "test-webstorage.js passes flags and a file for the storage",
 }
 
+SERVER = "http://localhost:8000"
+
 # What a plain file needs: data for fetch, the variant, and a line of JSON for each subtest.
 BEFORE = """globalThis.self = globalThis;
 globalThis.GLOBAL = {{isWindow: () => false, isWorker: () => false, isShadowRealm: () => false}};
 globalThis.Window ??= Object.getPrototypeOf(globalThis).constructor;
 globalThis.META_TITLE = {title};
-Object.defineProperty(globalThis, "location", {{value: new URL({url})}});
+if (!globalThis.location) Object.defineProperty(globalThis, "location", {{value: new URL({url})}});
 const realFetch = fetch;
-globalThis.fetch = async (url, ...rest) => /^[a-z]+:/.test(url) ? realFetch(url, ...rest)
+if (location.hostname === "localhost") {{
+  globalThis[Symbol.for("undici.globalOrigin.1")] = location;
+  if (globalThis.Bun) globalThis.fetch = (url, ...rest) => realFetch(typeof url === "string" ? new URL(url, location) : url, ...rest);
+}} else globalThis.fetch = async (url, ...rest) => /^[a-z]+:/.test(url) ? realFetch(url, ...rest)
   : new Response(require("fs").readFileSync({root} + new URL(url, location).pathname));
 """
 REPORT = """add_result_callback((test) => {
@@ -121,23 +134,28 @@ def print_counts(kinds):
         print(f"{count:7}  {kind}")
 
 
-def without_driver(checkout, shell, test):
-    """Runs a test as one plain file. Returns the numbers of the subtests' statuses, where 0 is a pass."""
-    file = checkout / re.sub(r"\.html.*", ".js", test[1:])
-    source = file.read_text()
-    scripts = []
-    for url in re.findall(r"^// *META: *script=(\S+)", source, re.M):
-        url = url.replace("WebIDLParser.js", "webidl2/lib/webidl2.js")
-        scripts.append((checkout / url[1:] if url.startswith("/") else file.parent / url).read_text())
+def without_driver(checkout, shell, test, origin=None, env={}):
+    """Runs a test as one plain file. Returns the numbers of the subtests' statuses, where 0 is a pass.
+
+    With an origin, the scripts come from that server."""
+    def text_of(url):
+        path = urllib.parse.urljoin(test, url.replace("WebIDLParser.js", "webidl2/lib/webidl2.js"))
+        if origin:
+            return urllib.request.build_opener(urllib.request.ProxyHandler({})).open(SERVER + path).read().decode()
+        return (checkout / path[1:]).read_text()
+
+    source = text_of(re.sub(r"\.html.*", ".js", test))
+    scripts = [text_of(url) for url in re.findall(r"^// *META: *script=(\S+)", source, re.M)]
+    url = (origin or "http://web-platform.test") + test
     title = re.search(r"^// *META: *title=(.*)", source, re.M)
-    before = BEFORE.format(url=json.dumps(f"http://web-platform.test{test}"), root=json.dumps(str(checkout)),
+    before = BEFORE.format(url=json.dumps(url), root=json.dumps(str(checkout)),
                            title=json.dumps(title and title[1]))
     script = "\n;".join([(checkout / "resources/testharness.js").read_text(), REPORT, *scripts, source])
     with tempfile.TemporaryDirectory() as work:
         plain, results = Path(work, "plain.cjs"), Path(work, "results.json")
         plain.write_text(f"{before}globalThis.require = require;\n(0, eval)({json.dumps(';' + script)});")
-        words = [shell, "run", "--allow-all"] if Path(shell).name == "deno" else [shell]
-        subprocess.run(["timeout", "60", *words, plain], env={**os.environ, "RESULTS": str(results)}, capture_output=True)
+        words = [shell, "run", "--allow-all", f"--location={url}"] if Path(shell).name == "deno" else [shell]
+        subprocess.run(["timeout", "60", *words, plain], env={**os.environ, **env, "RESULTS": str(results)}, capture_output=True)
         return dict(map(json.loads, results.read_bytes().splitlines())) if results.exists() else {}
 
 
@@ -161,6 +179,60 @@ def confirm(args):
         if status != 1:
             print(f"{test} :: {name!r} has the status {status} without the driver")
     print(f"{confirmed} of {len(sample)} failing subtests fail without the driver too")
+    return confirmed < args.count
+
+
+@contextlib.contextmanager
+def server(checkout):
+    """Runs WPT's server. Yields the variables by which runtimes trust it."""
+    ports = {"http": [8000, 8001], "https": [8443, 8444], "ws": [8888], "wss": [8889]}
+    with tempfile.TemporaryDirectory() as work:
+        cert, key, config = (os.path.join(work, name) for name in ("cert.pem", "key.pem", "config.json"))
+        subprocess.run(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=localhost", "-out", cert, "-keyout", key,
+                        "-addext", "subjectAltName=DNS:localhost,IP:127.0.0.1", "-addext", "basicConstraints=CA:FALSE"],
+                       check=True, capture_output=True)
+        Path(config).write_text(json.dumps({
+            "browser_host": "localhost", "server_host": "127.0.0.1", "alternate_hosts": {"alt": "127.0.0.1"}, "check_subdomains": False,
+            "ports": ports, "ssl": {"pregenerated": {"host_cert_path": cert, "host_key_path": key}}}))
+        command = [sys.executable, "-B", "-c", "from tools.serve import serve; serve.main()", "--config", config]
+        process = subprocess.Popen(command, cwd=checkout, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True)
+        try:
+            for port in sum(ports.values(), []):
+                while socket.socket().connect_ex(("127.0.0.1", port)) != 0:
+                    if process.poll() is not None:
+                        sys.exit("the server does not start")
+                    time.sleep(0.1)
+            yield {"NODE_EXTRA_CA_CERTS": cert, "DENO_CERT": cert, "no_proxy": "*"}
+        finally:
+            os.killpg(process.pid, signal.SIGKILL)
+
+
+def served(args):
+    def run(test):
+        return without_driver(args.checkout, args.shell, test, "https://localhost:8443" if ".https." in test else SERVER, env)
+
+    chance = random.Random(7)
+    sample = []
+    for test, statuses in sorted(read_reports([args.report]).items()):
+        names = [name for name, status in statuses.items() if status == "FAIL"]
+        if names and ".any." in test:
+            sample.append((test, chance.choice(names)))
+    with server(args.checkout) as env:
+        if args.repeat:
+            # Some races need a busy server, as in a run.
+            with concurrent.futures.ThreadPoolExecutor(4) as pool:
+                runs = list(pool.map(run, [args.repeat] * args.count))
+            for name in runs[0]:
+                if 0 < (passes := sum(statuses.get(name) == 0 for statuses in runs)) < len(runs):
+                    print(f"{name!r} passes in {passes} of {len(runs)} runs without the driver")
+            return False
+        confirmed = 0
+        for test, name in chance.sample(sample, args.count):
+            status = run(test).get(name)
+            confirmed += status == 1
+            if status != 1:
+                print(f"{test} :: {name!r} has the status {status} without the driver")
+    print(f"{confirmed} of {args.count} failing subtests fail without the driver too")
     return confirmed < args.count
 
 
@@ -205,16 +277,19 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--runner", type=path, default=path(Path(__file__).parent / "../../target/release/runner"))
     commands = parser.add_subparsers(required=True)
-    parsers = {check: commands.add_parser(check.__name__) for check in (node, confirm, deno)}
+    parsers = {check: commands.add_parser(check.__name__) for check in (node, confirm, served, deno)}
     for check, command in parsers.items():
         command.set_defaults(check=check)
     parsers[node].add_argument("tree", type=path)
-    for command in (parsers[confirm], parsers[deno]):
+    for command in (parsers[confirm], parsers[served], parsers[deno]):
         command.add_argument("checkout", type=path)
         command.add_argument("--report", type=path)
     parsers[confirm].add_argument("shell")
     parsers[confirm].add_argument("--other-shell", default="node")
     parsers[confirm].add_argument("--count", type=int, default=50)
+    parsers[served].add_argument("shell")
+    parsers[served].add_argument("--count", type=int, default=30)
+    parsers[served].add_argument("--repeat", metavar="TEST")
     parsers[deno].add_argument("expectations", type=path)
     args = parser.parse_args()
     sys.exit(int(args.check(args)))

@@ -118,6 +118,30 @@ fn test262_runs_on_an_unknown_shell_after_a_probe() {
 }
 
 #[test]
+fn a_variant_of_a_web_platform_test_runs_and_keeps_its_file() {
+    let tree = Tree::empty();
+    tree.file(
+        "wpt/resources/testharness.js",
+        include_str!("../support/src/testharness.js"),
+    );
+    let test = "// META: variant=?a|b\n// META: variant=?c\ntest(() => assert_equals(location.search, '?c'), 'search');";
+    tree.file("wpt/url/a.any.js", test);
+    let ran = tree.run(&[
+        "--wpt",
+        "wpt",
+        "--shell",
+        "builtin",
+        "--keep-compiled",
+        "kept",
+    ]);
+    ran.says(
+        1,
+        &["FAIL  wpt/url/a.any?a|b", "2 tests: 1 passed, 1 failed"],
+    );
+    assert_eq!(std::fs::read_dir(tree.path("kept/url")).unwrap().count(), 2);
+}
+
+#[test]
 fn a_suite_of_files_has_its_own_judge() {
     let tree = Tree::own(
         "[judge]\nstdout = '^ok$'\nskip-exit-code = 77",

@@ -45,6 +45,7 @@
 #[macro_use(notice)]
 extern crate flotilla_report;
 
+mod engine_version;
 pub mod helper_commands;
 pub mod history;
 #[cfg_attr(not(target_os = "linux"), path = "without_linux.rs")]

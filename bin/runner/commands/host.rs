@@ -1,16 +1,16 @@
-//! `runner host`: the files that say how test262 runs on a shell.
+//! `runner host`: the files that say how test262 and WPT run on a shell.
 
 use std::path::PathBuf;
 
 use clap::{ArgMatches, Args, Command, CommandFactory, Parser, Subcommand};
 use flotilla_messages::ExitCode;
-use flotilla_messages::untrusted::{SHORT, untrusted_text};
+use flotilla_messages::untrusted::{LONG, untrusted_lines};
 use flotilla_report::terminal::Color;
 use flotilla_report::{Console, Style};
 use flotilla_run::Intent;
 use flotilla_run::plan::TreeSetup;
 use flotilla_run::request::Environment;
-use flotilla_suites::{Host, OpenError, Options, ShellProbe};
+use flotilla_suites::{CheckResult, Host, OpenError, Options, ShellProbe, check_wpt_host};
 
 use super::error::CommandError;
 use super::output::{create, print};
@@ -35,7 +35,7 @@ Exit codes:
 
 #[derive(Debug, Parser)]
 #[command(name = "runner host", bin_name = "runner host", max_term_width = 80, after_help = AFTER_HELP)]
-#[command(about = "Lists, writes and checks the files that say how test262 runs on a shell")]
+#[command(about = "Lists, writes and checks the files that say how test262 and WPT run on a shell")]
 struct HostCli {
     #[command(subcommand)]
     command: Option<HostCommand>,
@@ -61,17 +61,20 @@ enum HostCommand {
         #[arg(short, long, value_name = "FILE", default_value = "host.toml")]
         output: PathBuf,
     },
-    /// Show which parts of test262's host interface work on a shell
+    /// Show which parts of test262's host interface work on a shell, and what it lacks for WPT
     Check {
         #[command(flatten)]
         engine: EngineArgs,
         /// The host to check [default: the one that a run would use].
         #[arg(long, value_name = "KIND|FILE")]
         host: Option<String>,
+        /// Check the host with this checkout of WPT [default: that of runner.toml].
+        #[arg(long, value_name = "DIR")]
+        wpt: Option<PathBuf>,
     },
 }
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 struct EngineArgs {
     /// The name or path of the shell [default: that of runner.toml].
     #[arg(value_name = "SHELL")]
@@ -85,16 +88,14 @@ struct EngineArgs {
 }
 
 impl EngineArgs {
-    /// Returns the options of a run on this shell: in the current tree if there is one.
+    /// Returns the options of a run on this shell with these further arguments: in the current tree if there is one.
     fn options(
         self,
-        host: Option<String>,
+        mut args: args::Args,
         environment: &Environment,
     ) -> Result<Options, CommandError> {
-        let mut args = args::Args::default();
         args.settings.builds.shell = self.program.or(self.shell);
         args.settings.invocation.extra_flags = self.extra_flags;
-        args.settings.suites.host = host;
         let mut resolved = resolve(&args, &Mode::Inquiry, environment, &tell);
         if let Err(Refusal {
             error: ResolveError::NoRoot { .. },
@@ -119,7 +120,9 @@ pub fn host_file(
         shell: None,
         extra_flags: extra_flags.into(),
     };
-    Ok(ShellProbe::host_file(engine.options(None, environment)?)?)
+    Ok(ShellProbe::host_file(
+        engine.options(Default::default(), environment)?,
+    )?)
 }
 
 /// Returns the command line of `runner host`.
@@ -145,7 +148,7 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
         }
         HostCommand::Show { kind } => print(&text_of(&kind)?)?,
         HostCommand::Init { engine, output } => {
-            let options = engine.options(None, environment)?;
+            let options = engine.options(Default::default(), environment)?;
             if environment.sandbox.is_some() {
                 let root = options.root.clone().without_writes_through_links();
                 root.destination(&output).check()?;
@@ -156,40 +159,54 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
                 "Wrote {path}. To use it: --host {path}, or host = \"{path}\" in runner.toml.\n"
             ))?;
         }
-        HostCommand::Check { engine, host } => return check(engine.options(host, environment)?),
+        HostCommand::Check { engine, host, wpt } => {
+            let mut args = args::Args::default();
+            args.settings.suites.host = host;
+            args.settings.suites.wpt = wpt;
+            return check(engine.options(args, environment)?);
+        }
     }
     Ok(ExitCode::Success)
 }
 
+/// Checks the host of the project in the current directory with its checkout of WPT, and prints the results.
+pub fn check_wpt(environment: &Environment) -> Result<Vec<CheckResult>, CommandError> {
+    let options = EngineArgs::default().options(Default::default(), environment)?;
+    let results = check_wpt_host(options)?;
+    print_results(&results)?;
+    Ok(results)
+}
+
 fn check(options: Options) -> Result<ExitCode, CommandError> {
-    let results = ShellProbe::check_host(options)?;
-    let console = Console::new(Color::Auto);
-    for (check, problem) in &results {
-        let (style, word) = match problem {
-            None => (Style::Good, "yes"),
-            Some(_) => (Style::Message, "no "),
-        };
-        print(&format!(
-            "{}  {}\n",
-            console.styled(style, word),
-            check.title
-        ))?;
-        if let Some(why) = problem.as_deref().and_then(|why| why.lines().next()) {
-            let why = console.wrapped("       ", &untrusted_text(why, SHORT));
-            print(&format!("{}\n", console.styled(Style::Faint, &why)))?;
-        }
+    let mut results = Vec::new();
+    // What test262 needs is of no interest to a project that has only WPT.
+    if options.suites.wpt.is_none() || options.suites.test262.is_some() {
+        results = ShellProbe::check_host(options.clone())?;
     }
-    let working = results
-        .iter()
-        .filter(|(_, problem)| problem.is_none())
-        .count();
+    results.extend(check_wpt_host(options)?);
+    print_results(&results)?;
+    let failed = Vec::from_iter(results.iter().filter(|result| result.problem.is_some()));
+    let working = results.len() - failed.len();
     print(&format!("{working} of {} checks pass.\n", results.len()))?;
-    if results
-        .iter()
-        .any(|(check, problem)| check.is_essential() && problem.is_some())
-    {
+    if failed.iter().any(|result| result.is_essential) {
         print("The verdicts of this host cannot be trusted.\n")?;
         return Ok(ExitCode::Failed);
     }
     Ok(ExitCode::Success)
+}
+
+fn print_results(results: &[CheckResult]) -> Result<(), CommandError> {
+    let console = Console::new(Color::Auto);
+    for CheckResult { title, problem, .. } in results {
+        let word = match problem {
+            None => console.styled(Style::Good, "yes"),
+            Some(_) => console.styled(Style::Message, "no "),
+        };
+        print(&format!("{word}  {title}\n"))?;
+        for line in untrusted_lines(problem.as_deref().unwrap_or_default(), LONG).lines() {
+            let line = console.wrapped("       ", line);
+            print(&format!("{}\n", console.styled(Style::Faint, &line)))?;
+        }
+    }
+    Ok(())
 }

@@ -18,7 +18,7 @@ use toml::Value;
 use walkdir::WalkDir;
 
 use super::error::CommandError;
-use super::host::host_file;
+use super::host::{check_wpt, host_file};
 use super::output::{create, print};
 use crate::runner::args::tree::SandboxArgs;
 use crate::runner::args::{Args, from_matches};
@@ -133,8 +133,22 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     {
         text.push_str(&format!("  {}\n", untrusted_text(line, LONG)));
     }
-    text.push_str("\nNext:\n");
-    for (step, why) in project.next_steps(&root) {
+    print(&text)?;
+
+    let mut steps = project.next_steps(&root);
+    if project.wpt.is_some() && project.has_host {
+        print("\n")?;
+        let results = check_wpt(environment)?;
+        if results
+            .iter()
+            .any(|result| result.is_essential && result.problem.is_some())
+        {
+            let step = format!("edit {HOST}, then: runner host check");
+            steps.insert(0, (step, "no test of WPT can pass until then".into()));
+        }
+    }
+    let mut text = "\nNext:\n".to_owned();
+    for (step, why) in steps {
         let [step, why] = [step, why].map(|words| untrusted_text(words, LONG));
         text.push_str(&format!("  {step}\n      {why}\n"));
     }
@@ -443,9 +457,16 @@ impl Project {
                 "it is left out, as another binary has its name; see 'runner help suites'".into(),
             ));
         }
+        let (command, why) = match self.wpt {
+            Some(_) => (
+                " --conformance score.html",
+                ", and write a page with the score",
+            ),
+            None => ("", ""),
+        };
         steps.push((
-            "runner --write-expectations".into(),
-            "run all tests, and record those that fail".into(),
+            format!("runner --write-expectations{command}"),
+            format!("run all tests, and record those that fail{why}"),
         ));
         steps.push((
             "runner".into(),

@@ -15,7 +15,6 @@ use crate::crash::is_violent;
 use crate::error_report::{self, ErrorReport, Kind, as_plain_text, group};
 use crate::masks::{Masks, compared_values, native_places};
 use crate::reason::{hunks, without_scratch_paths};
-use crate::subtests::surprises;
 use crate::text::constant_regex;
 
 /// The number of lines at the end of a stream that stand for a failure without a message.
@@ -133,8 +132,11 @@ fn symptoms(
 
 /// Returns the symptoms of a file that has failed by its subtests: which are not as expected, and how.
 fn of_subtests(subtests: &Subtests, masks: &Masks) -> Symptoms {
-    let mut messages = surprises(subtests, false);
-    // Asynchronous subtests may end in any order.
+    let mut messages = subtests.missing.clone();
+    for result in subtests.unexpected() {
+        messages.push(format!("{} is {}", result.label(), result.status));
+    }
+    // Subtests may be created asynchronously, in any order.
     messages.sort_unstable();
     // An error that comes earlier is another one.
     if !subtests.is_complete() {

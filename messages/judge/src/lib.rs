@@ -53,6 +53,6 @@ pub use reason::{
     FailedAttempt, NativeFrame, has_native_stack, hunks, own_line, without_scratch_paths,
 };
 pub use regexes::RegexCache;
-pub use subtests::further_surprises;
+pub use subtests::{DriverError, UnexpectedSubtest, check_driver, unexpected_subtests};
 pub use template::TemplateError;
 pub use test262::{HostPatternError, check_uncaught, shows_cause};

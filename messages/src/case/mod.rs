@@ -382,10 +382,21 @@ pub struct Trial {
     pub args: Vec<Arg>,
     /// The files that they name.
     pub recipe: Recipe,
-    /// Whether the program must end with an error. If not, it must end well and print [`END_MARK`](crate::judge::END_MARK).
-    pub must_fail: bool,
+    /// How the program must end.
+    pub kind: TrialKind,
     /// What is wrong if it fails; the program's own message follows.
     pub failure: String,
+}
+
+/// How the program of a [`Trial`] must end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TrialKind {
+    /// It prints [`END_MARK`](crate::judge::END_MARK), and exits with 0.
+    Passes,
+    /// It exits with an error.
+    Fails,
+    /// It reports a passing subtest through the driver of WPT, and exits with 0.
+    Subtests,
 }
 
 impl Trial {

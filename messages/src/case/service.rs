@@ -1,4 +1,4 @@
-//! Servers that tests need, and how tests learn their ports.
+//! Servers that tests need, and how tests learn their ports and certificates.
 
 use serde::{Deserialize, Serialize};
 
@@ -17,12 +17,22 @@ pub struct Service {
     pub ports: usize,
     /// The text of a file, such as a configuration, for which [`Arg::Compiled`] stands in the command.
     pub file: Option<String>,
+    /// Whether the machine creates a throwaway certificate for loopback, whose path replaces [`CERTIFICATE`]. Its private key
+    /// is in the file with that path and [`KEY_SUFFIX`].
+    pub has_certificate: bool,
+    /// A request to which each port must react after each test, in any way. Without one, it only has to accept a connection.
+    pub request: Option<String>,
 }
 
 impl Service {
     /// The most ports of one service.
     pub const MAX_PORTS: usize = 16;
 }
+
+/// The placeholder for the path of a service's certificate, in PEM.
+pub const CERTIFICATE: &str = "%{certificate}";
+/// What is appended to that path for the private key.
+pub const KEY_SUFFIX: &str = ".key";
 
 /// Returns the text that stands for the port with this index: `%{port-1}` for 0.
 pub fn port_placeholder(index: usize) -> String {
@@ -37,15 +47,23 @@ pub fn port_variable(index: usize) -> String {
     }
 }
 
-/// The ports that a machine has chosen for a service.
+/// How tests reach a service that a machine has started.
 #[derive(Clone, Debug)]
-pub struct Ports(pub Vec<u16>);
+pub struct ServiceAccess {
+    /// The ports on loopback.
+    pub ports: Vec<u16>,
+    /// The path of the certificate, with slashes on every system.
+    pub certificate: Option<String>,
+}
 
-impl Ports {
+impl ServiceAccess {
     /// Replaces the placeholders in a text.
     pub fn fill(&self, text: &mut String) {
-        for (index, port) in self.0.iter().enumerate() {
+        for (index, port) in self.ports.iter().enumerate() {
             *text = text.replace(&port_placeholder(index), &port.to_string());
+        }
+        if let Some(path) = &self.certificate {
+            *text = text.replace(CERTIFICATE, path);
         }
     }
 
@@ -61,6 +79,9 @@ impl Ports {
     pub fn told_case(&self, case: &TestCase) -> TestCase {
         let mut case = case.clone();
         self.fill_args(&mut case.args);
+        for value in case.env.values_mut() {
+            self.fill(value);
+        }
         case.env.extend(self.variables());
         for part in case.recipe.iter_mut().flat_map(|recipe| &mut recipe.parts) {
             if let Part::Text(text) = part {
@@ -84,7 +105,7 @@ impl Ports {
     }
 
     fn variables(&self) -> impl Iterator<Item = (String, String)> {
-        let ports = self.0.iter().enumerate();
+        let ports = self.ports.iter().enumerate();
         ports.map(|(index, port)| (port_variable(index), port.to_string()))
     }
 }

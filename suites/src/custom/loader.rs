@@ -508,6 +508,8 @@ impl CustomOpening<'_> {
             command,
             ports,
             file: None,
+            has_certificate: false,
+            request: None,
         }))
     }
 

@@ -14,7 +14,8 @@ use crate::syntax::python::Diagnostic;
 /// The formats of files for `--expectations` and `--skip-list`.
 const KNOWN_FORMATS: &str = "known formats: a plain list of tests, [[expect]] tables in TOML, V8's status files, QuickJS's \
     test262.conf and test262_errors.txt, JavaScriptCore's config.yaml and expectations.yaml, Boa's test262_config.toml, \
-    Hermes' skiplist.json, Deno's config.jsonc";
+    Hermes' skiplist.json, Deno's config.jsonc\n    \
+    help: for any other list, such as one for WPT, leave it out and create a new one with --write-expectations";
 
 /// The reason why a tree cannot be opened as requested. The messages read well after "cannot read the tests: ".
 #[derive(Debug, thiserror::Error)]

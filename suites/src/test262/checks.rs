@@ -13,6 +13,17 @@ pub struct HostCheck {
     pub must_fail: bool,
 }
 
+/// The result of one check of `runner host check`.
+#[derive(Debug)]
+pub struct CheckResult {
+    /// What works if the check passes.
+    pub title: &'static str,
+    /// Why it has failed, if it has. A further line may say how to fix that.
+    pub problem: Option<String>,
+    /// Whether no verdict can be trusted if the check fails.
+    pub is_essential: bool,
+}
+
 impl HostCheck {
     /// Whether the check shows that a host's `error-type` is right.
     pub fn is_of_error_type(&self) -> bool {

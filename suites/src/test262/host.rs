@@ -7,7 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::judge::PhaseSigns;
-use flotilla_messages::{Arg, Phase, Program, Trial, Uncaught};
+use flotilla_messages::{Arg, Phase, Program, Trial, TrialKind, Uncaught};
 use serde::Deserialize;
 use toml::Spanned;
 
@@ -500,7 +500,10 @@ impl Host {
             recipe: self
                 .filling(false, &[], marks, EMPTY)
                 .recipe(&self.script.file, self.script.harness()),
-            must_fail: marks == Marks::Error,
+            kind: match marks {
+                Marks::Error => TrialKind::Fails,
+                _ => TrialKind::Passes,
+            },
             failure,
         };
         let kind = &self.kind;

@@ -41,7 +41,7 @@ mod warm;
 mod wpt_host;
 
 pub use case::area;
-pub use checks::HostCheck;
+pub use checks::CheckResult;
 pub use edition::{Edition, Hints, proposed};
 pub use frontmatter::Frontmatter;
 pub use host::Host;

@@ -13,13 +13,13 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use flotilla_messages::recipe::{Assembled, harness_path};
-use flotilla_messages::untrusted::{LONG, untrusted_lines};
-use flotilla_messages::{Arg, Judge, ListCommand, Outcome, Output, Program};
+use flotilla_messages::untrusted::{LONG, SHORT, untrusted_lines, untrusted_text};
+use flotilla_messages::{Arg, Judge, ListCommand, Outcome, Output, Program, Trial};
 use flotilla_os::{ReadRoot, WriteRoot};
 use tempfile::TempDir;
 
 use super::case::TestSource;
-use super::checks::{self, HostCheck};
+use super::checks::{self, CheckResult, HostCheck};
 use super::frontmatter::Frontmatter;
 use super::host::{Host, PROBED};
 use super::seal::UnprovableError;
@@ -284,11 +284,11 @@ impl ShellProbe {
         )
     }
 
-    /// Runs all checks on the shell and the host of these options. Returns the title of each, and why it failed, if it did.
+    /// Runs all checks on the shell and the host of these options. Returns their results.
     ///
     /// # Errors
     /// There is no host, or the shell does not start.
-    pub fn check_host(options: Options) -> Result<Vec<(HostCheck, Option<String>)>, OpenError> {
+    pub fn check_host(options: Options) -> Result<Vec<CheckResult>, OpenError> {
         let run = plain::facts(options, None)?;
         let probe = Self::for_run(&run)?;
         let (host, _) = host_of(&run)?;
@@ -324,10 +324,23 @@ impl ShellProbe {
         if host.warm.is_some() {
             results.extend(probe.check_warm(&host)?);
         }
-        Ok(results)
+        let result = |(check, problem): (HostCheck, _)| CheckResult {
+            title: check.title,
+            problem,
+            is_essential: check.is_essential(),
+        };
+        Ok(results.into_iter().map(result).collect())
     }
 
-    fn for_run(run: &RunFacts) -> Result<Self, HostError> {
+    /// Runs a trial of a run, whose arguments begin with the extra flags.
+    pub(crate) fn run_trial(&self, run: &RunFacts, trial: &Trial) -> Result<Output, HostError> {
+        let root = run.root();
+        let files = trial.recipe.assemble(root, |path| root.read(path));
+        let files = files.map_err(|error| self.error(error.source))?;
+        self.run(&trial.args[run.build.extra_flags.len()..], files)
+    }
+
+    pub(crate) fn for_run(run: &RunFacts) -> Result<Self, HostError> {
         let Program::Shell(program) = run.engine() else {
             return Err(HostError::Probe {
                 shell: "the built-in shell".into(),
@@ -597,7 +610,11 @@ impl ShellProbe {
                 let why = judged.why.unwrap_or_else(|| judged.outcome.to_string());
                 // Some engines name the file of the check, which is gone when the user reads this.
                 let in_file = format!(" in {}", self.dir.path().display());
-                why.split(&in_file).next().map(String::from)
+                let why = why.split(&in_file).next().unwrap_or_default();
+                Some(untrusted_text(
+                    why.lines().next().unwrap_or_default(),
+                    SHORT,
+                ))
             }
             _ => None,
         })

@@ -1,5 +1,7 @@
 //! The section `[wpt]` of a host: how the Web Platform Tests run on its shell.
 
+use std::collections::BTreeMap;
+
 use flotilla_messages::Arg;
 use flotilla_messages::case::COMPILED;
 use serde::Deserialize;
@@ -34,13 +36,16 @@ impl Scope {
 
 /// How the Web Platform Tests run on a shell. The default fits one that runs a file and can print.
 #[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields, default)]
+#[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
 pub struct WptHost {
     args: Vec<String>,
     /// The files that can run besides `.any.js`.
     pub scopes: Vec<Scope>,
     /// An expression of JavaScript: the object with the functions that the driver cannot find by itself.
     pub functions: String,
+    /// The environment variables by which the runtime trusts the server's [certificate](flotilla_messages::service::CERTIFICATE).
+    /// Without any, tests that need TLS are skipped.
+    pub tls_env: BTreeMap<String, String>,
 }
 
 impl Default for WptHost {
@@ -49,6 +54,7 @@ impl Default for WptHost {
             args: vec![COMPILED.into()],
             scopes: Vec::new(),
             functions: "{}".into(),
+            tls_env: BTreeMap::new(),
         }
     }
 }

@@ -5,15 +5,15 @@ use std::sync::Arc;
 
 use flotilla_messages::case::normalize;
 use flotilla_messages::hash::hash;
-use flotilla_messages::judge::END_MARK;
 use flotilla_messages::recipe::quoted;
 use flotilla_messages::subtests::split_variant;
-use flotilla_messages::{Arg, Judge, Labels, Part, Recipe, TestCase, Trial};
+use flotilla_messages::{Arg, Judge, Labels, Part, Recipe, TestCase, Trial, TrialKind};
 use flotilla_os::PathExt;
 
 use super::HARNESS;
 use super::meta::Meta;
-use super::server::{self, Need, is_template};
+use super::needs::{self, Need, SECURE_VARIANT, WEBSOCKETS, is_template};
+use super::server::{self, NO_PROXY, Server};
 use super::suite::WptSuite;
 use crate::files::read;
 use crate::kind::{CaseContext, PreparedTest, SkippedByHost, TestError};
@@ -31,6 +31,9 @@ const ALIAS: (&str, &str) = (
     "resources/WebIDLParser.js",
     "resources/webidl2/lib/webidl2.js",
 );
+
+/// The test by which a runtime shows that it can run any.
+const SMOKE_TEST: &str = "test(function () {}, 'smoke test');";
 
 /// A script of a test, or the test itself.
 #[derive(Debug)]
@@ -55,6 +58,8 @@ pub struct WptPrepared {
     /// The scripts in the order in which they run. The test itself is the last one.
     scripts: Vec<Script>,
     need: Need,
+    /// Whether a shared script mentions the server. The test then gets it if the checkout has one.
+    may_use_server: bool,
     /// Why a script cannot be read. This is an error of the harness, so that a list can know it.
     problem: Option<String>,
     skipped: Option<SkippedByHost>,
@@ -73,12 +78,13 @@ impl WptPrepared {
     ) -> Result<Self, ReadError> {
         let mut test = Self {
             suite: Arc::clone(suite),
+            need: needs::of_name(&file, variant),
             file,
             scope,
             variant: variant.into(),
             meta: Meta::default(),
             scripts: Vec::new(),
-            need: Need::Files,
+            may_use_server: false,
             problem: None,
             skipped: None,
         };
@@ -110,6 +116,11 @@ impl WptPrepared {
             }
         }
         self.add_script(self.file.clone(), "", &source);
+        self.need = self.need.max(needs::of_source(&self.file, &source));
+        // A secure page that uses no server, as in WebCryptoAPI, needs no certificate either.
+        if self.is_https() && self.server().is_some() {
+            self.need = self.need.max(Need::Tls);
+        }
         self.meta = meta;
         Ok(())
     }
@@ -119,8 +130,33 @@ impl WptPrepared {
         if served.is_some() {
             self.need = self.need.max(Need::Server);
         }
-        self.need = self.need.max(server::need(&self.file, &path, source));
+        // The helpers of all tests, such as idlharness.js, fetch only files.
+        if !path.starts_with("resources/") {
+            self.may_use_server |= needs::of_source(&self.file, source) > Need::Files;
+        }
         self.scripts.push(Script { path, served });
+    }
+
+    fn is_https(&self) -> bool {
+        needs::has_flag(&self.file, &self.variant, "https")
+    }
+
+    /// Returns the checkout's server, if the test runs with it.
+    fn server(&self) -> Option<&Server> {
+        let uses_server = self.need > Need::Files || self.may_use_server;
+        self.suite.server.as_ref().filter(|_| uses_server)
+    }
+
+    /// Whether the runtime is told to trust the server's certificate. That slows down the start of some.
+    fn uses_tls(&self) -> bool {
+        // A shared template tells the test all ports. It may use those for TLS, unless it leaves that to another variant.
+        let has_template = self.scripts.iter().any(|script| script.served.is_some());
+        let mut parameters = self
+            .meta
+            .variants
+            .iter()
+            .flat_map(|variant| needs::parameters(variant));
+        self.need == Need::Tls || has_template && !parameters.any(|word| word == SECURE_VARIANT)
     }
 
     /// Returns why the test cannot run, whatever the runtime can do.
@@ -134,54 +170,55 @@ impl WptPrepared {
                 scope.as_str()
             ));
         }
-        let reason = match self.need {
+        let reason = match (self.need, &self.suite.server) {
             _ if self.meta.is_for_other_globals => {
                 "META: global names only special kinds of workers or realms"
             }
-            Need::Subdomains => "subdomains of the server do not resolve without /etc/hosts",
-            Need::Tls => "the server's certificate for HTTPS is not valid on localhost",
-            Need::Server if self.suite.server.is_none() => {
-                "the checkout has no server (tools/serve)"
+            (Need::Files, _) => return None,
+            (Need::Subdomains, _) => "subdomains of the server do not resolve without /etc/hosts",
+            (Need::Http2, _) => "tests of HTTP/2 are not supported",
+            (_, None) => "the checkout has no server (tools/serve)",
+            (_, Some(server)) if !server.has_websockets && self.file.starts_with(WEBSOCKETS) => {
+                "the checkout's server does not support WebSockets"
             }
-            Need::Server | Need::Files => return None,
+            (Need::Tls, Some(server)) if !server.has_tls => {
+                "the checkout's server does not support TLS"
+            }
+            (Need::Tls, _) if self.suite.host.wpt.tls_env.is_empty() => {
+                "the host does not say how the runtime trusts a certificate; see `tls-env` in 'runner help wpt'"
+            }
+            (Need::Server | Need::Tls, _) => return None,
         };
         Some(reason.into())
     }
 
     /// Returns the file for the runtime. `url` is that of the page.
     fn recipe(&self, url: &str) -> Recipe {
-        let suite = &self.suite;
-        let mut plan = vec![
-            Part::Text("{root: \"".into()),
-            Part::QuotedPath(suite.in_tree(".")),
-        ];
-        plan.push(Part::Text(format!(
-            "\", url: {}, scope: {}, title: {}, hasServer: {}, problem: {}, harness: ",
-            literal(Some(url)),
+        let keys = format!(
+            "scope: {}, title: {}, hasServer: {}, ports: [{}], problem: {}",
             literal(self.scope.map(Scope::as_str)),
             literal(self.meta.title.as_deref()),
-            self.need == Need::Server,
+            self.server().is_some(),
+            self.server().map(Server::port_pairs).unwrap_or_default(),
             literal(self.problem.as_deref()),
-        )));
-        let object = |path: &str, served: Option<&str>, after: &str| {
-            let url = format!("/{path}");
-            [
-                Part::Text(format!(
-                    "\n{{path: {}, served: {}, text: \"",
-                    literal(Some(&url)),
-                    literal(served)
-                )),
-                Part::QuotedFile(suite.in_tree(path)),
-                Part::Text(format!("\"}}, {after}")),
-            ]
-        };
-        plan.extend(object(HARNESS, None, "scripts: ["));
-        for script in &self.scripts {
-            plan.extend(object(&script.path, script.served.as_deref(), ""));
+        );
+        let mut scripts = Vec::new();
+        for Script { path, served } in &self.scripts {
+            scripts.extend(script_object(&self.suite, path, served.as_deref()));
         }
-        plan.push(Part::Text("]}".into()));
-        driven(suite, plan)
+        driven(&self.suite, url, &keys, scripts)
     }
+}
+
+/// Returns the object by which the driver gets a script of the checkout, followed by a comma.
+fn script_object(suite: &WptSuite, path: &str, served: Option<&str>) -> [Part; 3] {
+    let url = literal(Some(&format!("/{path}")));
+    let served = literal(served);
+    [
+        Part::Text(format!("\n{{path: {url}, served: {served}, text: \"")),
+        Part::QuotedFile(suite.in_tree(path)),
+        Part::Text("\"}, ".into()),
+    ]
 }
 
 /// Returns the path below the checkout of a script that a test names. As in a URL, `..` stops at the top.
@@ -197,8 +234,9 @@ fn resolve(test: &str, script: &str) -> String {
 
 /// Returns the URL of a page that has no server. Each has an origin of its own, since Deno shares `localStorage` among all
 /// processes of one origin.
-fn url_without_server(page: &str) -> String {
-    format!("http://p{:x}.web-platform.test{page}", hash(page))
+fn url_without_server(page: &str, is_https: bool) -> String {
+    let scheme = if is_https { "https" } else { "http" };
+    format!("{scheme}://p{:x}.web-platform.test{page}", hash(page))
 }
 
 /// Returns a string of JavaScript, or `null`.
@@ -209,16 +247,21 @@ fn literal(text: Option<&str>) -> String {
     }
 }
 
-/// Returns the file that calls the driver with a plan.
-fn driven(suite: &WptSuite, plan: Vec<Part>) -> Recipe {
-    let call = format!("{}({}\n, ", DRIVER.trim_end(), suite.host.wpt.functions);
+/// Returns the file that calls the driver with the plan for the page `url`. `keys` are the further properties of the plan.
+fn driven(suite: &WptSuite, url: &str, keys: &str, scripts: Vec<Part>) -> Recipe {
+    let functions = &suite.host.wpt.functions;
+    let url = literal(Some(url));
+    let mut parts = vec![
+        Part::Text(format!("{}({functions}\n, {{root: \"", DRIVER.trim_end())),
+        Part::QuotedPath(suite.in_tree(".")),
+        Part::Text(format!("\", url: {url}, {keys}, harness: ")),
+    ];
+    parts.extend(script_object(suite, HARNESS, None));
+    parts.push(Part::Text("scripts: [".into()));
+    parts.extend(scripts);
+    parts.push(Part::Text("]});\n".into()));
     Recipe {
-        parts: [
-            vec![Part::Text(call)],
-            plan,
-            vec![Part::Text(");\n".into())],
-        ]
-        .concat(),
+        parts,
         ..Recipe::default()
     }
 }
@@ -230,23 +273,19 @@ fn args(suite: &WptSuite, flags: &[String], url: &str) -> Vec<Arg> {
     flags.chain(suite.host.wpt.args(url)).collect()
 }
 
-/// Returns the trial that shows that the driver can run a script, read a file and print. Otherwise every file would fail, and could be
-/// recorded as a known failure of the runtime.
+/// Returns the trial that runs a test of one line through the whole driver. If that cannot pass, every file would fail, and could
+/// be recorded as a known failure of the runtime.
 pub fn trial(suite: &WptSuite) -> Trial {
-    let plan = vec![
-        Part::Text("{root: \"".into()),
-        Part::QuotedPath(suite.in_tree(".")),
-        Part::Text(format!(
-            "\", harness: \"/{HARNESS}\", trial: \"{END_MARK}\"}}"
-        )),
-    ];
+    let url = url_without_server("/", false);
+    let script = format!("{{path: \"/smoke-test.js\", text: \"{SMOKE_TEST}\"}}");
+    let keys = "isSmokeTest: true, ports: []";
     Trial {
         program: suite.program.clone(),
-        args: args(suite, &[], &url_without_server("/")),
-        recipe: driven(suite, plan),
-        must_fail: false,
+        args: args(suite, &[], &url),
+        recipe: driven(suite, &url, keys, vec![Part::Text(script)]),
+        kind: TrialKind::Subtests,
         failure: format!(
-            "with the host {} (--host names another one), the driver for WPT does not run on this shell",
+            "the driver for WPT does not run on this shell with the host {}",
             suite.host.kind
         ),
     }
@@ -261,10 +300,11 @@ impl PreparedTest for WptPrepared {
         Some(Cause::new(self.skipped.as_ref()?.reason.clone()))
     }
 
-    /// Returns none for a page, which no score counts.
+    /// Returns none for a page or a variant for HTTP/2, which no runtime can run here, so that no score counts them.
     fn labels(&self, name: &str) -> Option<Labels> {
         let (area, _) = name.split_once('/').unwrap_or_default();
-        self.scope.is_some().then(|| Labels {
+        let is_scored = self.scope.is_some() && !needs::has_flag("", &self.variant, "h2");
+        is_scored.then(|| Labels {
             area: area.into(),
             ..Labels::default()
         })
@@ -274,10 +314,15 @@ impl PreparedTest for WptPrepared {
         let suite = &self.suite;
         let stem = self.file.strip_suffix(".js").unwrap_or(&self.file);
         let page = format!("/{stem}.html{}", self.variant);
-        let (service, url) = match self.need {
-            Need::Server => (suite.server.clone(), server::origin() + &page),
-            _ => (None, url_without_server(&page)),
-        };
+        let mut env = suite.run.build.env.clone();
+        let mut url = url_without_server(&page, self.is_https());
+        if self.server().is_some() {
+            url = server::origin(self.is_https()) + &page;
+            env.extend(["no_proxy", "NO_PROXY"].map(|name| (name.into(), NO_PROXY.into())));
+        }
+        if self.uses_tls() {
+            env.extend(suite.host.wpt.tls_env.clone());
+        }
 
         let mut patience = context.slow_factor();
         if self.meta.is_long {
@@ -291,9 +336,9 @@ impl PreparedTest for WptPrepared {
         let flags = [&context.variant_flags[..], &context.status_flags].concat();
         let args = args(suite, &flags, &url);
         Ok(TestCase {
-            env: suite.run.build.env.clone(),
+            env,
             recipe: self.scope.is_some().then(|| Box::new(self.recipe(&url))),
-            service: service.map(Box::new),
+            service: self.server().map(|server| Box::new(server.service.clone())),
             random_seed: None,
             ..context.into_case(suite.program.clone(), args, patience, judge, expectation)
         })

@@ -2,7 +2,7 @@
 //!
 //! The checkout is one [`suite`] of a project. A file's [`meta`] comments name
 //! its scripts and variants. Each [`case`] is one file for the runtime: the driver conf/hosts/wpt.js with the checkout's own
-//! testharness.js and the test. Tests that need more than files get the checkout's [`server`].
+//! testharness.js and the test. Tests with further [`needs`] get the checkout's [`server`].
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,16 +11,20 @@ use flotilla_messages::case::normalize;
 use flotilla_messages::subtests::{WPT, split_variant};
 use flotilla_os::{PathExt, ReadRoot};
 
+use self::case::trial;
 use self::suite::WptSuite;
 use crate::expectations::StatusFile;
 use crate::files::select::{Origin, Pattern, Selector};
 use crate::kind::{Candidate, Loader, Opened, Opening, RunFacts, Typed};
 use crate::kit::error::OpenError;
+use crate::kit::options::Options;
+use crate::plain;
 use crate::syntax::glob::Glob;
-use crate::test262::host_of;
+use crate::test262::{CheckResult, ShellProbe, host_of};
 
 mod case;
 mod meta;
+mod needs;
 mod server;
 mod suite;
 
@@ -32,6 +36,35 @@ const HARNESS: &str = "resources/testharness.js";
 /// Whether a directory is a checkout of WPT, or a part of one.
 pub fn is_root(dir: &Path) -> bool {
     dir.join(HARNESS).is_file()
+}
+
+/// Runs a test of one line through the driver, as a run does before it accepts any result. Without a checkout, there are no results.
+///
+/// # Errors
+/// The checkout or the host cannot be used, or the runtime does not start.
+pub fn check_host(options: Options) -> Result<Vec<CheckResult>, OpenError> {
+    let run = Arc::new(plain::facts(options, None)?);
+    let Some(loader) = WptLoader::new(&run) else {
+        return Ok(Vec::new());
+    };
+    loader.check_checkout()?;
+    let output = ShellProbe::for_run(&run)?.run_trial(&run, &trial(&loader.suite()?))?;
+    let checked = flotilla_judge::check_driver(&output);
+    let mut results = vec![CheckResult {
+        title: "WPT: a test of one line passes (printing, timers and exit)",
+        problem: checked.as_ref().err().map(ToString::to_string),
+        is_essential: true,
+    }];
+    if let Ok(skipped) = checked {
+        let help = "tests that fetch files are skipped\nhelp: in [wpt] of the host file, add a function that returns a Uint8Array: \
+                        functions = '{ read: (path) => ... }'";
+        results.push(CheckResult {
+            title: "WPT: reading files",
+            problem: skipped.map(|_| help.into()),
+            is_essential: false,
+        });
+    }
+    Ok(results)
 }
 
 /// Opens a checkout of WPT as a suite, in any layout.
@@ -51,12 +84,27 @@ impl WptLoader {
         })
     }
 
-    fn open(&self, opening: &Opening<'_>) -> Result<Opened, OpenError> {
+    fn check_checkout(&self) -> Result<(), OpenError> {
+        if is_root(&self.checkout) {
+            return Ok(());
+        }
+        let checkout = self.run.relative(&self.checkout);
+        Err(OpenError::NoWpt(checkout.to_owned()))
+    }
+
+    fn suite(&self) -> Result<WptSuite, OpenError> {
         // The note of a probe is about what test262 needs.
         let (host, _) = host_of(&self.run)?;
-        let suite = WptSuite::new(Arc::clone(&self.run), self.checkout.clone(), host);
+        Ok(WptSuite::new(
+            Arc::clone(&self.run),
+            self.checkout.clone(),
+            host,
+        ))
+    }
+
+    fn open(&self, opening: &Opening<'_>) -> Result<Opened, OpenError> {
         Ok(Opened {
-            suite: Some(Box::new(Arc::new(suite))),
+            suite: Some(Box::new(Arc::new(self.suite()?))),
             status: StatusFile::read(Path::new(""), "[]", opening.reading)?,
             ..Opened::default()
         })
@@ -131,11 +179,7 @@ impl Loader for WptLoader {
     }
 
     fn choose(&self, _: PathBuf, name: &str) -> Result<Candidate<'_>, OpenError> {
-        if !is_root(&self.checkout) {
-            return Err(OpenError::NoWpt(
-                self.run.relative(&self.checkout).to_owned(),
-            ));
-        }
+        self.check_checkout()?;
         Ok(Candidate {
             name: name.to_owned(),
             dir: self.checkout.to_path_buf(),

@@ -1,151 +1,101 @@
-//! Which tests need the checkout's own server, `wpt serve`, and how that is started on loopback.
+//! How the checkout's own server, `wpt serve`, is started on loopback.
 
 use std::path::Path;
-use std::sync::LazyLock;
 use std::time::Duration;
 
-use flotilla_messages::service::port_placeholder;
-use flotilla_messages::{Arg, Program, Service, SetupCommand};
-use regex::bytes::Regex;
+use flotilla_messages::service::{CERTIFICATE, KEY_SUFFIX, port_placeholder};
+use flotilla_messages::{Arg, Program, Service, SetupCommand, System};
+use flotilla_os::ReadRoot;
 
 use crate::kit::text_arg;
 
 /// The server's own code, in a checkout that has it.
-pub const SERVER: &str = "tools/serve/serve.py";
+const SERVER: &str = "tools/serve/serve.py";
 /// What `wpt serve` runs. The script `wpt` itself may install packages into the checkout.
 const MAIN: &str = "import sys; sys.path.insert(0, sys.argv.pop(1)); from tools.serve import serve; sys.exit(serve.main())";
 /// The time that the server has to start.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
-/// The directories whose tests look at real responses, whatever files they ask for.
-const ABOUT_NETWORK: [&str; 5] = ["cors/", "eventsource/", "fetch/", "websockets/", "xhr/"];
-/// The script that tells tests all hosts and ports, whether or not they use them.
-const HOST_INFO: &str = "common/get-host-info.sub.js";
+/// The request that shows that a port still answers, whether or not the checkout has this file.
+const REQUEST: &str = "GET /common/blank.html HTTP/1.0\r\nHost: localhost\r\n\r\n";
+/// The numbers that stand for the ports in the names of subtests: two for `http`, two for `https`, `ws` and `wss`. They are those
+/// of WPT's own runner (`wptrunner/environment.py`).
+const USUAL_PORTS: [u16; 6] = [8000, 8001, 8443, 8444, 8888, 8889];
+/// The value of `no_proxy` for tests that use the server. Not every runtime knows the star.
+pub const NO_PROXY: &str = "localhost,127.0.0.1,*";
 
-/// What a test needs besides the files of the checkout. A later one includes the earlier ones.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Need {
-    /// Nothing.
-    Files,
-    /// The server, for its handlers in Python or its templates.
-    Server,
-    /// The server with TLS. Its certificate is not for localhost.
-    Tls,
-    /// Subdomains of the server's host.
-    Subdomains,
+/// The server of a checkout.
+#[derive(Debug)]
+pub struct Server {
+    /// How it is started.
+    pub service: Service,
+    /// Whether it supports `https`, and `wss` along with `ws`.
+    pub has_tls: bool,
+    /// Whether it supports `ws`.
+    pub has_websockets: bool,
 }
 
-/// The signs of each need in a script. That of [`Need::Files`] counts only in tests about the network.
-static SIGNS: LazyLock<[(Need, Regex); 4]> = LazyLock::new(|| {
-    let signs = [
-        (
-            Need::Subdomains,
-            r"\{\{(?:domains|hosts)\[|\b(?:OTHER_HOST|(?:UN)?AUTHENTICATED_ORIGIN)\b",
-        ),
-        (
-            Need::Tls,
-            r"\{\{ports\[(?:https|wss|h2)\]|\bHTTPS_(?:[A-Z_]*ORIGIN|PORT)",
-        ),
-        (Need::Server, r#"\w\.py["'`?]|[?&]pipe="#),
-        (
-            Need::Files,
-            r"\b(?:fetch|XMLHttpRequest|WebSocket|EventSource)\(",
-        ),
-    ];
-    #[expect(
-        clippy::expect_used,
-        reason = "the patterns are constant, and a test compiles them"
-    )]
-    signs.map(|(need, pattern)| (need, Regex::new(pattern).expect("a valid pattern")))
-});
-
-/// Whether the server fills in the templates of the script with this URL.
-pub fn is_template(url: &str) -> bool {
-    url.contains(".sub.") || url.contains("pipe=sub")
-}
-
-/// Returns what a test needs because of one of its scripts. Both are paths below the checkout.
-pub fn need(test: &str, script: &str, source: &[u8]) -> Need {
-    if script == HOST_INFO {
-        return Need::Server;
-    }
-    if script.contains(".h2.") {
-        return Need::Tls;
-    }
-    // The helpers of all tests, such as idlharness.js, fetch only files.
-    let is_own = !script.starts_with("resources/");
-    let is_about_network = ABOUT_NETWORK.iter().any(|dir| test.starts_with(dir));
-    match SIGNS
-        .iter()
-        .find(|(_, sign)| is_own && sign.is_match(source))
-    {
-        Some((Need::Files, _)) if is_about_network => Need::Server,
-        Some((need, _)) => *need,
-        None => Need::Files,
-    }
-}
-
-/// Returns the origin of the server.
-pub fn origin() -> String {
-    format!("http://localhost:{}", port_placeholder(0))
-}
-
-/// Returns the server of the checkout in `place`, relative to `root`.
-pub fn service(root: &Path, place: &Path) -> Service {
-    let [http, other_http, https, other_https] = [0, 1, 2, 3].map(port_placeholder);
-    // With `localhost` for a host, get-host-info.sub.js takes 127.0.0.1 for the other origin. It also needs ports for HTTPS.
-    let config = format!(
-        r#"{{"browser_host": "localhost", "server_host": "127.0.0.1", "alternate_hosts": {{"alt": "127.0.0.1"}},
-"check_subdomains": false, "ports": {{"http": [{http}, {other_http}], "https": [{https}, {other_https}]}}}}"#
-    );
-    let checkout = Arg::below(root, &root.join(place));
-    let args = [
-        text_arg("-c"),
-        text_arg(MAIN),
-        checkout,
-        text_arg("--no-h2"),
-        text_arg("--config"),
-        Arg::Compiled,
-    ];
-    Service {
-        command: SetupCommand {
-            program: Program::Shell(text_arg("python3")),
-            args: args.into(),
-            env: [("PYTHONDONTWRITEBYTECODE".into(), "1".into())].into(),
-            unset_env: Vec::new(),
-            timeout: START_TIMEOUT,
-        },
-        ports: 4,
-        file: Some(config),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_greatest_need_of_a_script_counts() {
-        for (test, source, expected) in [
-            (
-                "url/a.any.js",
-                "fetch('data.json') // made by make.py",
-                Need::Files,
-            ),
-            ("fetch/a.any.js", "new Headers()", Need::Files),
-            ("fetch/a.any.js", "fetch('top.txt')", Need::Server),
-            ("url/a.any.js", "fetch('echo.py?x')", Need::Server),
-            (
-                "url/a.any.js",
-                "fetch(info.HTTPS_REMOTE_ORIGIN + 'echo.py')",
-                Need::Tls,
-            ),
-            (
-                "url/a.any.js",
-                "'{{domains[www]}}:{{ports[https][0]}}'",
-                Need::Subdomains,
-            ),
-        ] {
-            assert_eq!(need(test, test, source.as_bytes()), expected, "{source}");
+impl Server {
+    /// Returns the server of a checkout, if it has one. `root` is that of the project.
+    pub fn find(root: &Path, checkout: &ReadRoot) -> Option<Self> {
+        let code = checkout.text(SERVER)?;
+        let has_websockets = code.contains("def start_ws_server");
+        let [http, other_http, https, other_https, ws, wss] =
+            [0, 1, 2, 3, 4, 5].map(port_placeholder);
+        // Shared templates mention the ports of all protocols, so each needs some, even HTTP/2.
+        let mut ports = format!(
+            r#""http": [{http}, {other_http}], "https": [{https}, {other_https}], "h2": ["auto"]"#
+        );
+        if has_websockets {
+            ports.push_str(&format!(r#", "ws": [{ws}], "wss": [{wss}]"#));
         }
+        // With `localhost` for a host, get-host-info.sub.js takes 127.0.0.1 for the other origin.
+        let config = format!(
+            r#"{{"browser_host": "localhost", "server_host": "127.0.0.1", "alternate_hosts": {{"alt": "127.0.0.1"}},
+"check_subdomains": false, "ports": {{{ports}}}, "ssl": {{"type": "pregenerated",
+"pregenerated": {{"host_cert_path": "{CERTIFICATE}", "host_key_path": "{CERTIFICATE}{KEY_SUFFIX}"}}}}}}"#
+        );
+        let args = [
+            text_arg("-c"),
+            text_arg(MAIN),
+            Arg::below(root, checkout),
+            text_arg("--config"),
+            Arg::Compiled,
+        ];
+        let service = Service {
+            command: SetupCommand {
+                program: Program::Shell(text_arg(System::HOST.python())),
+                args: args.into(),
+                env: [("PYTHONDONTWRITEBYTECODE".into(), "1".into())].into(),
+                unset_env: Vec::new(),
+                timeout: START_TIMEOUT,
+            },
+            ports: if has_websockets { 6 } else { 4 },
+            file: Some(config),
+            has_certificate: true,
+            request: Some(REQUEST.into()),
+        };
+        Some(Self {
+            service,
+            has_tls: code.contains("def start_https_server"),
+            has_websockets,
+        })
+    }
+
+    /// Returns the elements of an array of JavaScript: each port with its usual number.
+    pub fn port_pairs(&self) -> String {
+        let mut pairs = String::new();
+        for (index, usual) in USUAL_PORTS.iter().enumerate().take(self.service.ports) {
+            pairs.push_str(&format!("[{}, {usual}], ", port_placeholder(index)));
+        }
+        pairs
+    }
+}
+
+/// Returns the origin of the server's pages.
+pub fn origin(is_https: bool) -> String {
+    if is_https {
+        format!("https://localhost:{}", port_placeholder(2))
+    } else {
+        format!("http://localhost:{}", port_placeholder(0))
     }
 }

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use flotilla_messages::Program;
 use flotilla_messages::subtests::split_variant;
-use flotilla_messages::{Program, Service};
 use flotilla_os::ReadRoot;
 
 use super::case::{WptPrepared, trial};
 use super::meta::variants;
-use super::server::{self, SERVER};
+use super::server::Server;
 use crate::files::select::NameFilter;
 use crate::files::walk::{FoundFile, WalkRules, walk};
 use crate::kind::{
@@ -35,16 +35,15 @@ pub struct WptSuite {
     /// The runtime.
     pub program: Program,
     /// The checkout's server, if it has one.
-    pub server: Option<Service>,
+    pub server: Option<Server>,
 }
 
 impl WptSuite {
     /// Opens the suite of a checkout.
     pub fn new(run: Arc<RunFacts>, checkout: ReadRoot, host: Host) -> Self {
-        let has_server = checkout.join(SERVER).is_file();
         Self {
             program: run.engine(),
-            server: has_server.then(|| server::service(run.root(), run.relative(&checkout))),
+            server: Server::find(run.root(), &checkout),
             run,
             checkout,
             host,

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use support::runs::without_date;
 use support::{Fixture, says};
 
 /// Fails until it has run three times.
@@ -116,7 +117,7 @@ fn conformance_is_by_module() {
     ]);
     let file = tree.path("score.md").display().to_string();
     let ran = tree.run(&["--conformance", &file]);
-    let table = fs::read_to_string(&file).unwrap();
+    let table = without_date(&fs::read_to_string(&file).unwrap());
     insta::assert_snapshot!(table);
     let row = "66.6 %  2 of 3";
     says(&ran, 1, &[row]);

@@ -93,12 +93,12 @@ const FAULTS: [Fault; 16] = [
 
 /// The faults of the column for WPT. Its one file has a known failure, which must hide none of them.
 #[rustfmt::skip]
-const WPT_FAULTS: [Fault; 10] = [
-    fault("a wrong result", ["sum = () => 5;", ""], "", r#""sum" is FAIL"#),
-    fault("a silent exit halfway", ["sum = () => quit(0);", ""], "", "harness is INCOMPLETE"),
-    fault("a silent exit before all subtests", ["begin = () => quit(0);", ""], "", "harness is EMPTY"),
-    fault("an error outside of all subtests", ["end = null;", ""], "", "harness is ERROR"),
-    fault("a known failure that is never reached", ["hasKnown = false;", ""], "", r#""known" is listed, but missing"#),
+const WPT_FAULTS: [Fault; 11] = [
+    fault("a wrong result", ["sum = () => 5;", ""], "", r#"FAIL "sum""#),
+    fault("a silent exit halfway", ["sum = () => quit(0);", ""], "", "INCOMPLETE harness"),
+    fault("a silent exit before all subtests", ["begin = () => quit(0);", ""], "", "EMPTY harness"),
+    fault("an error outside of all subtests", ["end = null;", ""], "", "ERROR harness"),
+    fault("a known failure that is never reached", ["hasKnown = false;", ""], "", r#"MISSING "known""#),
     fault("a subtest that never ends", ["wait = () => new Promise(() => {});", ""], "", "TIMEOUT"),
     fault("an exit code after the right output", ["end = () => { forcedExit = 3; };", ""], "", "after the tests"),
     fault("an abort after the right output", ["end = () => { forcedExit = 86; };", "[ $code = 86 ] && kill -ABRT $$"], "", "SIGABRT"),
@@ -109,16 +109,17 @@ const WPT_FAULTS: [Fault; 10] = [
         "LeakSanitizer",
     ),
     fault("lost output", ["print = console.log = () => {};", ""], "", "does not run on this shell"),
+    fault("timers that never run", ["setTimeout = () => {};", ""], "", "does not run on this shell"),
 ];
 
 /// The faults of the column for TAP. Its one file has a known failure, and so ends with exit code 1 when it is healthy.
 #[rustfmt::skip]
 const TAP_FAULTS: [Fault; 10] = [
-    fault("a wrong result", ["sum = () => 5;", ""], "", r#""sum" is FAIL"#),
-    fault("a silent exit halfway", ["sum = () => quit(0);", ""], "", "harness is INCOMPLETE"),
-    fault("a silent exit before all subtests", ["begin = () => quit(0);", ""], "", "harness is EMPTY"),
+    fault("a wrong result", ["sum = () => 5;", ""], "", r#"FAIL "sum""#),
+    fault("a silent exit halfway", ["sum = () => quit(0);", ""], "", "INCOMPLETE harness"),
+    fault("a silent exit before all subtests", ["begin = () => quit(0);", ""], "", "EMPTY harness"),
     fault("an error outside of all subtests", ["end = null;", ""], "", "has no plan"),
-    fault("a known failure that is never reached", ["hasKnown = false;", ""], "", r#""known" is listed, but missing"#),
+    fault("a known failure that is never reached", ["hasKnown = false;", ""], "", r#"MISSING "known""#),
     fault("a subtest that is not in the plan", ["end = () => print(\"ok 3\");", ""], "", "the plan is 1..2"),
     fault("a hang", ["sum = () => quit(86);", "[ $code = 86 ] && exec tail -f /dev/null"], "", "TIMEOUT"),
     fault("an abort after the right output", ["", "kill -ABRT $$"], "", "SIGABRT"),

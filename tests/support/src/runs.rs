@@ -90,3 +90,9 @@ pub fn held(words: &str) -> (Fixture, Child) {
     });
     (tree, run)
 }
+
+/// Returns a score page without the time of its run.
+pub fn without_date(page: &str) -> String {
+    let date = regex::Regex::new(r"Date: .*? UTC").unwrap();
+    date.replace(page, "Date: [DATE]").into_owned()
+}

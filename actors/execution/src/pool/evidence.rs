@@ -13,7 +13,8 @@ use flotilla_messages::judge::COMMENTS_OF;
 use flotilla_messages::port::work::JudgedRun;
 use flotilla_messages::untrusted::{SHORT, untrusted_lines};
 use flotilla_messages::{
-    Captured, Exit, Judgement, Outcome, Output, Reason, Recipe, SourceExcerpt, SourceLine, TestCase,
+    Captured, Exit, Judgement, Outcome, Output, Reason, Recipe, SourceExcerpt, SourceLine,
+    Subtests, TestCase,
 };
 use flotilla_os::machine::oom_kills;
 use flotilla_os::{PathExt, ReadRoot};
@@ -62,14 +63,18 @@ impl RunEvidence<'_> {
         }
         let difference = difference(case, &output, &judgement, expected);
         let is_failure = matches!(judgement.outcome, Outcome::Fail | Outcome::Crash);
-        // The subtests say better than the output why their file fails.
-        let is_explained = output.subtests.is_some() && judgement.outcome == Outcome::Fail;
         if is_failure
-            && !is_explained
             && !case.expectation.allows(judgement.outcome)
             && let Some(why) = &judgement.why
         {
-            let reason = self.reason(&output, why, difference.as_deref());
+            let reason = match &output.subtests {
+                // The subtests say better than the output why their file fails.
+                Some(subtests) if judgement.outcome == Outcome::Fail => Reason {
+                    place: self.place_of_first(subtests),
+                    message: why.clone(),
+                },
+                _ => self.reason(&output, why, difference.as_deref()),
+            };
             if let Some(place) = &reason.place
                 && let Some(file) = self.visible_file(place)
                 && let Some(excerpt) = excerpt(
@@ -90,6 +95,15 @@ impl RunEvidence<'_> {
             judgement,
             difference,
         }
+    }
+
+    /// Returns where the subtest that reports list first has failed.
+    fn place_of_first(&self, subtests: &Subtests) -> Option<SourceLine> {
+        let line = flotilla_judge::unexpected_subtests(subtests)
+            .first()?
+            .line?;
+        let file = self.case.source_file()?.to_owned();
+        Some(SourceLine { file, line })
     }
 
     /// Returns the file of a place, if it is a visible file of the tree, or the test itself. The test has chosen the place,

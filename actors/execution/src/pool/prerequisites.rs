@@ -4,9 +4,12 @@
 use std::error::Error;
 use std::sync::Mutex;
 
+use flotilla_judge::check_driver;
 use flotilla_messages::judge::END_MARK;
 use flotilla_messages::untrusted::LONG;
-use flotilla_messages::{Output, SetupCommand, TestCase, Trial, shell_words, untrusted_lines};
+use flotilla_messages::{
+    Output, SetupCommand, TestCase, Trial, TrialKind, shell_words, untrusted_lines,
+};
 use flotilla_os::lock;
 use flotilla_os::process::ProcessError;
 
@@ -74,13 +77,20 @@ pub fn trial_failure(trial: &Trial, output: &Output) -> Option<String> {
         .find(|text| !text.is_empty() && *text != END_MARK);
     let said = said.map(|text| untrusted_lines(text, LONG));
     let is_mark = |line: &str| line.ends_with(END_MARK);
-    let what = match (trial.must_fail, output.exit.success()) {
+    let what = match (trial.kind, output.exit.success()) {
+        (TrialKind::Subtests, _) => {
+            return check_driver(output).err().map(|error| error.to_string());
+        }
         _ if output.timed_out => "a script of one line timed out",
-        (true, true) => "it exits with 0 after an uncaught exception",
-        (true, false) => return None,
-        (false, true) if output.stdout.text().lines().any(is_mark) => return None,
-        (false, true) => "it ended with exit code 0, but did not run a script that calls print()",
-        (false, false) => return said.or_else(|| Some(format!("it ended with {}", output.exit))),
+        (TrialKind::Fails, true) => "it exits with 0 after an uncaught exception",
+        (TrialKind::Fails, false) => return None,
+        (TrialKind::Passes, true) if output.stdout.text().lines().any(is_mark) => return None,
+        (TrialKind::Passes, true) => {
+            "it ended with exit code 0, but did not run a script that calls print()"
+        }
+        (TrialKind::Passes, false) => {
+            return said.or_else(|| Some(format!("it ended with {}", output.exit)));
+        }
     };
     Some(said.map_or_else(|| what.to_owned(), |said| format!("{what}: {said}")))
 }
@@ -199,7 +209,7 @@ mod tests {
             program,
             args: Vec::new(),
             recipe: Recipe::default(),
-            must_fail: false,
+            kind: TrialKind::Passes,
             failure: "it does not load".into(),
         };
         let (report, reports) = mpsc::channel();

@@ -1,14 +1,15 @@
 //! Starts each [`Service`] before the first test that needs it, and ends it with the pool.
 
-use std::io;
+use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use flotilla_messages::service::{Ports, port_placeholder};
-use flotilla_messages::{Arg, LeaseId, Service, SetupCommand, shell_words};
+use flotilla_messages::recipe::quoted;
+use flotilla_messages::service::{KEY_SUFFIX, ServiceAccess, port_placeholder};
+use flotilla_messages::{Arg, LeaseId, Service, SetupCommand, System, shell_words};
 use flotilla_os::process::{
     Launch, Launcher, Limits, ProcessError, StopStage, StopSwitch, Worker, scratch,
 };
@@ -65,7 +66,7 @@ pub(super) struct ServicePlace {
 
 /// A service's process. It is killed when this is dropped.
 struct Server {
-    ports: Ports,
+    access: ServiceAccess,
     switch: Arc<StopSwitch>,
     /// The thread that supervises the process. It returns how that has ended.
     thread: Option<JoinHandle<String>>,
@@ -75,9 +76,15 @@ impl Server {
     /// Starts the process on free ports.
     fn spawn(service: &Service, place: &ServicePlace) -> io::Result<Self> {
         let ports = free_ports(service.ports)?;
-        let mut command = ports.told_command(&service.command);
+        let name = format!("service-{}", ports.first().unwrap_or(&0));
+        let mut certificate = None;
+        if service.has_certificate {
+            certificate = Some(write_certificate(&name, place)?);
+        }
+        let access = ServiceAccess { ports, certificate };
+        let mut command = access.told_command(&service.command);
         if let Some(text) = &service.file {
-            let file = write_file(text.clone(), &ports, place)?;
+            let file = write_file(&name, &filled_config(text, &access), place)?;
             for arg in command.args.iter_mut().filter(|arg| **arg == Arg::Compiled) {
                 *arg = Arg::Text(file.to_string_lossy().into_owned());
             }
@@ -98,7 +105,7 @@ impl Server {
             .name("service".into())
             .spawn(supervise)?;
         Ok(Self {
-            ports,
+            access,
             switch,
             thread: Some(thread),
         })
@@ -109,12 +116,9 @@ impl Server {
     }
 
     /// Whether the process runs, and all ports answer.
-    fn answers(&self) -> bool {
-        let answers = |port: &u16| {
-            let address = SocketAddr::from((Ipv4Addr::LOCALHOST, *port));
-            TcpStream::connect_timeout(&address, CONNECT_TIMEOUT).is_ok()
-        };
-        self.ports.0.iter().all(answers) && !self.has_ended()
+    fn answers(&self, request: Option<&str>) -> bool {
+        let mut ports = self.access.ports.iter();
+        ports.all(|port| ask(*port, request).is_ok()) && !self.has_ended()
     }
 
     /// Kills the process if it still runs. Returns how it has ended.
@@ -128,6 +132,24 @@ impl Server {
 impl Drop for Server {
     fn drop(&mut self) {
         self.end();
+    }
+}
+
+/// Connects to a port, and waits for any reaction to a request. A server that hangs still accepts connections.
+fn ask(port: u16, request: Option<&str>) -> io::Result<()> {
+    let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+    let mut stream = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)?;
+    let Some(request) = request else {
+        return Ok(());
+    };
+    stream.set_read_timeout(Some(CONNECT_TIMEOUT))?;
+    stream.write_all(request.as_bytes())?;
+    match stream.read(&mut [0; 1024]) {
+        Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
+            Err(error)
+        }
+        // A port for TLS reacts by closing the connection.
+        _ => Ok(()),
     }
 }
 
@@ -148,7 +170,7 @@ fn run_to_end(
 }
 
 /// Returns ports on loopback that were free a moment ago.
-fn free_ports(count: usize) -> io::Result<Ports> {
+fn free_ports(count: usize) -> io::Result<Vec<u16>> {
     // All are held until the last one is chosen, so that they differ.
     let mut listeners = Vec::new();
     let mut ports = Vec::new();
@@ -157,14 +179,34 @@ fn free_ports(count: usize) -> io::Result<Ports> {
         ports.push(listener.local_addr()?.port());
         listeners.push(listener);
     }
-    Ok(Ports(ports))
+    Ok(ports)
 }
 
-/// Writes the file of a service, and returns its path.
-fn write_file(mut text: String, ports: &Ports, place: &ServicePlace) -> io::Result<PathBuf> {
-    ports.fill(&mut text);
+/// Creates a self-signed certificate for loopback and its key. Returns the path of the certificate.
+fn write_certificate(name: &str, place: &ServicePlace) -> io::Result<String> {
+    let hosts = ["localhost".into(), Ipv4Addr::LOCALHOST.to_string()];
+    let created = rcgen::generate_simple_self_signed(hosts).map_err(io::Error::other)?;
+    let name = format!("{name}.pem");
+    let key = created.signing_key.serialize_pem();
+    write_file(&format!("{name}{KEY_SUFFIX}"), &key, place)?;
+    let path = write_file(&name, &created.cert.pem(), place)?;
+    Ok(System::HOST.with_slashes(&path.to_string_lossy()).into())
+}
+
+/// Fills the placeholders in the file of a service. The path of the certificate is within a string there.
+fn filled_config(text: &str, access: &ServiceAccess) -> String {
+    let mut access = access.clone();
+    if let Some(path) = &mut access.certificate {
+        *path = String::from_utf8_lossy(&quoted(path.as_bytes())).into_owned();
+    }
+    let mut text = text.to_owned();
+    access.fill(&mut text);
+    text
+}
+
+/// Writes a file of a service, and returns its path.
+fn write_file(name: &str, text: &str, place: &ServicePlace) -> io::Result<PathBuf> {
     scratch::make(&place.scratch)?;
-    let name = format!("service-{}", ports.0.first().unwrap_or(&0));
     WriteRoot::open(&place.scratch)?.replace(name.as_ref(), text.as_bytes())?;
     Ok(place.scratch.join(name))
 }
@@ -184,7 +226,7 @@ fn start(service: &Service, place: &ServicePlace, switch: &StopSwitch) -> Option
         };
         let begun = Instant::now();
         while !server.has_ended() {
-            if server.answers() {
+            if server.answers(None) {
                 return Some(ServiceState::Running(server));
             }
             if switch.is_raised() {
@@ -218,21 +260,21 @@ pub(super) struct Services {
 }
 
 impl Services {
-    /// Returns the ports of a service, which is started if need be. Blocks while another thread starts it. Returns `None`
+    /// Returns how to reach a service, which is started if need be. Blocks while another thread starts it. Returns `None`
     /// if `switch` is raised meanwhile.
-    pub(super) fn ports(
+    pub(super) fn access(
         &self,
         service: &Service,
         place: impl FnOnce() -> ServicePlace,
         switch: &StopSwitch,
-    ) -> Option<Result<Ports, ServiceError>> {
+    ) -> Option<Result<ServiceAccess, ServiceError>> {
         let state = self.states.cell(service);
         let mut state = lock(&state);
         if state.is_none() {
             *state = start(service, &place(), switch);
         }
         Some(match state.as_ref()? {
-            ServiceState::Running(server) => Ok(server.ports.clone()),
+            ServiceState::Running(server) => Ok(server.access.clone()),
             ServiceState::Failed(why) => Err(ServiceError::new(service, why.clone())),
         })
     }
@@ -242,7 +284,7 @@ impl Services {
         let state = self.states.cell(service);
         let mut state = lock(&state);
         if let Some(ServiceState::Running(server)) = &mut *state
-            && !server.answers()
+            && !server.answers(service.request.as_deref())
         {
             let why = format!("stopped answering, and {}", server.end());
             *state = Some(ServiceState::Failed(why));

@@ -133,9 +133,10 @@ impl Junit {
             .as_deref()
             .map(|text| format!("\n{}", text.trim_end()));
         let difference = difference.unwrap_or_default();
+        let subtests = failure::further_subtests(report);
         Some(format!(
             "{text}{difference}{}{}\nCommand: {}",
-            clause("\n", failure::further_subtests(report), ""),
+            String::from_iter(subtests.iter().flat_map(|line| ["\n", line])),
             clause("\n", failure::stacks(report, &self.context), ""),
             String::from_utf8_lossy(&command)
         ))

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flotilla_messages::subtests::{HARNESS_WORD, MISSING_WORD};
+use flotilla_messages::subtests::{ERROR_PREFIX, HARNESS_WORD, MISSING_WORD};
 use flotilla_messages::{Outcome, SubtestRule, SubtestStatus, Subtests, TestCase, TestReport};
 use flotilla_suites::DEFAULT_VARIANT;
 use flotilla_suites::expectations::plain::name_and_variant_in;
@@ -59,7 +59,9 @@ impl EndedSubtests {
             ended.is_surprise = true;
             // One slow machine must not erase what people have noted about the subtests that it has not reached.
             // But a line for the harness would excuse the next error.
-            ended.keeps_line |= !subtests.is_complete() && label != HARNESS_WORD;
+            let is_of_harness =
+                label == HARNESS_WORD || label.starts_with(&format!("\"{ERROR_PREFIX}"));
+            ended.keeps_line |= !subtests.is_complete() && !is_of_harness;
         }
         // The last subtest shows how far the file gets. Without it, a known error would excuse an earlier one.
         if let Some(last) = subtests.named().last()

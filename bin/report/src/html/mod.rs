@@ -14,12 +14,11 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
 use base64ct::{Base64, Encoding};
-use flotilla_messages::untrusted::{untrusted_lines, untrusted_text};
+use flotilla_messages::untrusted::{LONG, untrusted_lines, untrusted_text};
 use flotilla_messages::{
     Captured, CaseId, Cases, Event, EventKind, ExitCode, Outcome, Output, Reporter, RunEnd,
     RunHeader, Summary, TestName, TestReport, Verdict,
 };
-use flotilla_suites::Scoring;
 use serde::Serialize;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -347,21 +346,24 @@ fn builds(header: &RunHeader) -> impl Iterator<Item = (&'static str, String)> {
 }
 
 fn conformance(scores: &Scores) -> Option<Value> {
-    let row = |(name, score): (String, Score)| json!({"name": shown(&name), "passed": score.passed, "files": score.tests, "percent": score.percent()});
+    let row = |(name, score): (String, Score)| json!({"name": shown(&name), "passed": score.passed, "files": score.tests, "percent": score.percent(), "rate": score.rate()});
     let rows = |rows: Vec<(String, Score)>| Value::from_iter(rows.into_iter().map(row));
     let total = Some(scores.total()).filter(|total| total.tests > 0)?;
     Some(json!({
         "suite": scores.suite(),
-        "bySubtest": scores.scoring == Scoring::BySubtest,
+        "rule": scores.rule(),
         "total": row(("all".into(), total)),
         "areas": rows(directories(scores, 2)),
         "editions": rows(editions(scores)),
+        "scopes": rows(scores.other_scopes()),
         "features": rows(features(scores)),
     }))
 }
 
 /// The most bytes of a stream, and characters of another text, so that no test uses up the budget of all.
 const MAX_EVIDENCE_TEXT: usize = 64_000;
+/// The most subtests of one attempt. Its message counts all.
+const MAX_SUBTEST_ROWS: usize = 200;
 
 /// The evidence of one attempt. Its texts are printable, but the streams keep their colours.
 #[derive(Debug, Serialize)]
@@ -372,8 +374,9 @@ struct AttemptEvidence {
     source: Option<Value>,
     stacks: Option<String>,
     difference: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    subtests: Option<String>,
+    /// The verdict, the name and the message of each unexpected subtest.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    subtests: Vec<[String; 3]>,
     stdout: Option<String>,
     stderr: Option<String>,
     command: Option<String>,
@@ -408,6 +411,14 @@ impl AttemptEvidence {
             let file = shown(&at.file);
             json!({"file": file, "line": at.line, "first": excerpt.first_line, "text": lines})
         });
+        let mut subtests = Vec::new();
+        for subtest in failure::unexpected_subtests(attempt)
+            .iter()
+            .take(MAX_SUBTEST_ROWS)
+        {
+            let row = [subtest.verdict(), &subtest.label, subtest.message];
+            subtests.push(row.map(|cell| untrusted_lines(cell, LONG)));
+        }
         Self {
             source,
             stacks: failure::stacks(attempt, context).map(|stacks| text(stacks.as_bytes())),
@@ -415,7 +426,7 @@ impl AttemptEvidence {
             verdict: attempt.verdict().as_str(),
             message: text(failure::expectation(attempt).as_bytes()),
             difference: difference.map(|(_, lines)| text(lines.as_bytes())),
-            subtests: failure::further_subtests(attempt).map(|lines| text(lines.as_bytes())),
+            subtests,
             stdout: stream(|output| &output.stdout),
             stderr: stream(|output| &output.stderr),
             command: attempt

@@ -16,7 +16,7 @@ mod writer;
 use std::io;
 use std::path::{Path, PathBuf};
 
-pub use form::run::{OptionValues, RequestForm, RerunForm, RunBrief, RunInfo, ShardForm};
+pub use form::run::{OptionValues, RequestForm, RerunForm, RunBrief, RunInfo, ShardForm, Versions};
 pub use form::{os_string, text_of};
 pub use merge::{import, merge};
 pub use reader::{RecordedCases, RunReader, RunState};

@@ -6,7 +6,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::{fs, io};
 
+use flotilla_messages::hash::hash;
 use flotilla_messages::recipe::harness_path;
+use flotilla_messages::subtests::split_variant;
 use flotilla_messages::{Recipe, TestCase};
 use flotilla_os::ReadRoot;
 
@@ -52,7 +54,12 @@ pub fn write(dir: &Path, root: &ReadRoot, case: &TestCase, recipe: &Recipe) -> i
 /// their own names, which the test itself may have.
 pub fn kept_path(dir: &Path, case: &TestCase) -> PathBuf {
     let half = case.name.detail.as_deref().unwrap_or("default");
-    dir.join(format!("{}.{half}.js", case.name.name))
+    let (file, variant) = split_variant(&case.name.name);
+    if variant.is_empty() {
+        return dir.join(format!("{file}.{half}.js"));
+    }
+    // A variant of WPT may contain any characters, and Windows allows not even its question mark.
+    dir.join(format!("{file}.{:x}.{half}.js", hash(variant)))
 }
 
 /// The files of tests that failed, so that the commands in the reports of failures work. Clones share their content.

@@ -9,7 +9,7 @@ use flotilla_messages::{ProcessSetup, System, TestCase, TestName, TestReport, sh
 use flotilla_os::ReadRoot;
 use flotilla_suites::Framework;
 
-use crate::record::{RunInfo, RunReader, ShardForm, os_string, text_of};
+use crate::record::{RunInfo, RunReader, ShardForm, Versions, os_string, text_of};
 use crate::results::compiled::{FailedFiles, kept_path};
 
 /// How many failures get a [block](crate::Blocks).
@@ -80,6 +80,8 @@ pub struct Context {
     pub framework: &'static str,
     /// The name of the tree, if it is a project with suites of its own choice.
     pub project: Option<String>,
+    /// The versions of the engine and the suite, for the scores.
+    pub versions: Versions,
 }
 
 impl Context {
@@ -112,6 +114,7 @@ impl Context {
             }),
             selection: self.selection.clone(),
             project: self.project.clone(),
+            versions: self.versions.clone(),
             framework: self.framework.into(),
             ..info
         }
@@ -136,6 +139,7 @@ impl Context {
             failed_files: FailedFiles::recorded(reader.cases()),
             selection: info.selection.clone(),
             project: info.project.clone(),
+            versions: info.versions.clone(),
             again: words(&info.again_argv),
             again_env: info.again_env.clone(),
             test_command: info.test_command.clone(),

@@ -2,9 +2,10 @@
 
 use std::borrow::Cow;
 
+use flotilla_judge::UnexpectedSubtest;
 use flotilla_messages::confinement::{PEERS_CONFINE, denial};
 use flotilla_messages::output::cut_note;
-use flotilla_messages::{Captured, Exit, Outcome, TestReport, shell_words};
+use flotilla_messages::{Captured, Exit, Outcome, Reason, TestReport, shell_words};
 
 use crate::results::context::{Context, Extent};
 use crate::text::format::{clause, seconds};
@@ -247,10 +248,20 @@ pub fn expectation(report: &TestReport) -> String {
     )
 }
 
-/// Returns the lines about the subtests that the reason of a failure only counts, if there are any.
-pub fn further_subtests(report: &TestReport) -> Option<String> {
-    let lines = flotilla_judge::further_surprises(report.subtests()?);
-    (report.outcome == Outcome::Fail && !lines.is_empty()).then(|| lines.join("\n"))
+/// The most subtests of one file that the console lists, unless it is asked for all.
+pub const MAX_SUBTESTS: usize = 4;
+
+/// Returns the subtests by which a test has failed.
+pub fn unexpected_subtests(report: &TestReport) -> Vec<UnexpectedSubtest<'_>> {
+    let all = report.subtests().map(flotilla_judge::unexpected_subtests);
+    all.unwrap_or_default()
+}
+
+/// Returns a line for each of these subtests that the reason of the failure does not name.
+pub fn further_subtests(report: &TestReport) -> Vec<String> {
+    let named = usize::from(report.outcome == Outcome::Fail);
+    let further = unexpected_subtests(report).into_iter().skip(named);
+    further.map(|subtest| subtest.to_string()).collect()
 }
 
 /// Formats a failure for a line: `FAIL: ended with exit code 1`, or what was expected if that was no plain pass.
@@ -265,7 +276,14 @@ pub fn summary(report: &TestReport) -> String {
 /// Returns what failures of one group have in common: the outcome, and the [cause](flotilla_messages::Reason::cause).
 pub fn cause(report: &TestReport) -> String {
     let compared = clause(" (", report.comparison(), ")");
-    let cause = report.reason().map(|reason| reason.cause());
+    let mut reason = report.reason();
+    // Subtests have names of their own, and one cause gives them the same message.
+    if let Some(first) = unexpected_subtests(report).first()
+        && report.outcome == Outcome::Fail
+    {
+        reason = Some(Reason::parse(&first.summary()));
+    }
+    let cause = reason.map(|reason| reason.cause());
     let cause = clause(": ", cause.as_deref().map(without_uncaught), "");
     format!("{}{compared}{cause}", report.verdict())
 }

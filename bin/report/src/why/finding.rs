@@ -11,6 +11,7 @@ use serde::Serialize;
 
 use super::trail::{MachineParts, TimeSpent, TrailStep, Trails};
 use super::{Sheet, machine, time};
+use crate::results::failure::{MAX_SUBTESTS, further_subtests};
 use crate::results::summary::SubtestCounts;
 use crate::text::format::clause;
 
@@ -303,15 +304,15 @@ impl<'a> TestSearch<'a> {
     }
 }
 
-/// Returns the lines of a reason after the first one, and the counts, if the test has subtests.
+/// Returns the next unexpected subtests after the one in the reason, and the counts, if the test has subtests.
 fn subtest_lines(report: &TestReport) -> Vec<String> {
     let mut counts = SubtestCounts::default();
     counts.note(report);
     let Some(counts) = counts.line() else {
         return Vec::new();
     };
-    let others = report.why.iter().flat_map(|why| why.lines().skip(1));
-    others.map(String::from).chain([counts]).collect()
+    let others = further_subtests(report).into_iter().take(MAX_SUBTESTS);
+    others.chain([counts]).collect()
 }
 
 /// Returns the first lines of an attempt's output, standard error first.

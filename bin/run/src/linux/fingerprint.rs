@@ -1,35 +1,14 @@
 //! The fingerprints of engines that are scripts. Only the script is sent, so each machine may start another program for it.
 
-use std::collections::BTreeMap;
 use std::path::Path;
-use std::time::Duration;
 
 use flotilla_messages::packet::{EngineFingerprint, VersionAnswer};
-use flotilla_messages::{Exit, ListCommand, ListRunner};
+use flotilla_messages::{Exit, ListRunner};
 use flotilla_store::engine::arch_of;
 use flotilla_suites::Inputs;
 
+use crate::engine_version::{Unusable, ask, version_args};
 use crate::request::Request;
-
-/// How long a script may take on this machine. The run waits for it.
-const TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Why the answer of a script says nothing about the program behind it.
-#[derive(Debug, thiserror::Error)]
-enum Unusable {
-    #[error("{0}")]
-    NotStarted(String),
-    #[error("it does not end in {} s", TIMEOUT.as_secs())]
-    Hangs,
-    #[error("it prints more than {} bytes", VersionAnswer::MAX_BYTES)]
-    TooLong,
-    #[error("it prints nothing")]
-    Silent,
-    #[error("it ends with {0}")]
-    Fails(Exit),
-    #[error("it prints something else each time")]
-    Varies,
-}
 
 /// Asks each script among the engines for its version. Warns about those that give no usable answer.
 pub(super) fn fingerprints(
@@ -37,9 +16,7 @@ pub(super) fn fingerprints(
     inputs: &Inputs,
     runner: &dyn ListRunner,
 ) -> Vec<EngineFingerprint> {
-    let default = ["--version".to_owned()];
-    let args = request.machines.fingerprint_args.as_deref();
-    let args = args.unwrap_or(&default);
+    let args = &version_args(request)[..];
     let mut fingerprints = Vec::new();
     if args.is_empty() {
         return fingerprints;
@@ -87,27 +64,4 @@ fn ask_twice(
         return Err(Unusable::Varies);
     }
     Ok(answer)
-}
-
-fn ask(runner: &dyn ListRunner, script: &Path, args: &[String]) -> Result<VersionAnswer, Unusable> {
-    let mut argv = vec![script.as_os_str().to_owned()];
-    argv.extend(args.iter().map(Into::into));
-    let command = ListCommand {
-        argv,
-        env: BTreeMap::new(),
-        unset_env: Vec::new(),
-        timeout: TIMEOUT,
-        max_output: VersionAnswer::MAX_BYTES,
-    };
-    let output = runner.run(&command);
-    let output = output.map_err(|error| Unusable::NotStarted(error.to_string()))?;
-    let answer = VersionAnswer::new(output.exit, &output.stdout, &output.stderr);
-    match output.exit {
-        _ if output.timed_out => Err(Unusable::Hangs),
-        _ if output.too_long => Err(Unusable::TooLong),
-        // With 126 and 127, the program behind the script is missing here.
-        Exit::Code(0..126) if !answer.text.is_empty() => Ok(answer),
-        Exit::Code(0) => Err(Unusable::Silent),
-        exit => Err(Unusable::Fails(exit)),
-    }
 }

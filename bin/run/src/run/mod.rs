@@ -5,6 +5,7 @@ mod execution;
 mod record;
 mod reporting;
 mod unstarted;
+mod versions;
 
 use std::time::Instant;
 

@@ -13,6 +13,7 @@ use flotilla_suites::{
 };
 
 use super::context::RunContext;
+use super::versions::versions;
 use crate::helper_commands;
 use crate::history::{self, History};
 use crate::outputs::{
@@ -106,6 +107,7 @@ pub(super) fn report_context(
         shard: selection.shard.map_or((0, 1), Shard::id_and_count),
         framework: request.invocation.v8.framework.as_str(),
         project,
+        versions: versions(request, plan),
     }
 }
 

@@ -2,19 +2,24 @@
 
 use std::collections::HashMap;
 
+use flotilla_messages::subtests::HARNESS_WORD;
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::{
     Exit, Judgement, Outcome, Subtest, SubtestExpectation, SubtestRule, SubtestStatus, Subtests,
 };
 
+pub use self::driver::{DriverError, check_driver};
 pub(super) use self::records::{Records, remove as remove_records};
+pub use self::unexpected::{UnexpectedSubtest, unexpected_subtests};
 use crate::judging::{PASS, because};
 
+mod driver;
 mod records;
 mod tap;
+mod unexpected;
 
-/// The most surprises that the reason of a failure names.
-const MAX_NAMED: usize = 4;
+/// How testharness.js begins its message about a rejected promise.
+const REJECTION: &str = "Unhandled rejection";
 
 /// Returns the judgement of a file, and its results. `of_process` is the judgement without regard to the subtests.
 pub(super) fn judge(
@@ -41,27 +46,28 @@ pub(super) fn judge(
         let why = "the file has more subtests than can be kept";
         return (because(Outcome::Fail, why), None);
     }
-    let harness = match process {
-        Outcome::Pass => Some(harness(&records, exit, is_exit_right)),
-        // An error may have come before the process crashed or timed out.
-        _ => records
-            .error
-            .take()
-            .map(|error| Subtest::new(None, SubtestStatus::Error, error)),
-    };
-    let skipped = records.skipped.take();
+    if records.is_damaged {
+        let why = "the output has a damaged record of a subtest";
+        return (because(Outcome::Fail, why), None);
+    }
+    // A skip excuses what has not finished, but nothing that has failed before or has gone.
+    let skipped = records.skipped.take().filter(|_| process == Outcome::Pass);
+    let mut harness = None;
+    if skipped.is_some() {
+        records.subtests.retain(|subtest| !subtest.is_unfinished());
+    } else if process == Outcome::Pass {
+        harness = conclude_harness(&mut records, exit, is_exit_right);
+    }
     let mut subtests = Subtests {
         results: records.subtests,
         missing: Vec::new(),
         process,
     };
+    subtests.results.extend(records.errors);
     subtests.results.extend(harness);
     compare(&mut subtests, &expected.rules);
-    // A skip excuses that the harness has not completed, but no subtest that has failed before or has gone.
-    if let Some(reason) = skipped
-        && process == Outcome::Pass
-    {
-        subtests.results.pop();
+    if let Some(reason) = skipped {
+        subtests.missing.retain(|label| label != HARNESS_WORD);
         if explanation(&subtests).is_none() {
             return (because(Outcome::Skip, reason), None);
         }
@@ -79,24 +85,32 @@ pub(super) fn judge(
     (judgement, Some(subtests))
 }
 
-/// Returns the result of the harness of a process that has ended by itself.
-fn harness(records: &Records, exit: Exit, is_exit_right: bool) -> Subtest {
-    let (status, message) = match records.harness.clone() {
-        Some((SubtestStatus::Pass, _)) if !is_exit_right => (
-            SubtestStatus::Error,
-            format!("the runtime ended with {exit} after the tests"),
-        ),
-        Some(completed) => completed,
-        None => (
-            SubtestStatus::Incomplete,
-            format!("the runtime ended with {exit} before the harness completed"),
-        ),
-    };
-    // Otherwise a known error would excuse one that comes before all subtests.
-    if records.subtests.is_empty() {
-        return Subtest::new(None, SubtestStatus::Empty, message);
+/// Completes the errors of a process that has ended by itself. Returns the result of its harness, unless the errors say it all.
+fn conclude_harness(records: &mut Records, exit: Exit, is_exit_right: bool) -> Option<Subtest> {
+    let (status, message) = records.harness.take().unwrap_or_else(|| {
+        let message = format!("the runtime ended with {exit} before the harness completed");
+        (SubtestStatus::Incomplete, message)
+    });
+    match status {
+        // The harness has handled the errors by failing the only subtest of the file.
+        SubtestStatus::Pass => records.errors.clear(),
+        // The driver has recorded the reason of the rejection, which this repeats in other words.
+        SubtestStatus::Error if message.starts_with(REJECTION) && !records.errors.is_empty() => {}
+        SubtestStatus::Error => records.add_error(message.clone()),
+        _ => {}
     }
-    Subtest::new(None, status, message)
+    if status != SubtestStatus::Incomplete {
+        if !is_exit_right {
+            records.add_error(format!("the runtime ended with {exit} after the tests"));
+        }
+        if !records.errors.is_empty() {
+            return None;
+        }
+    }
+    if records.subtests.is_empty() && status != SubtestStatus::PreconditionFailed {
+        return Some(Subtest::new(None, SubtestStatus::Empty, message));
+    }
+    Some(Subtest::new(None, status, message))
 }
 
 /// Marks the results that the rules do not allow, and notes the rules that lack their subtests.
@@ -135,58 +149,26 @@ fn compare(subtests: &mut Subtests, rules: &[SubtestRule]) {
     }
 }
 
-/// Returns a line for each surprise of a file: failures first, since they are what people look for.
-pub(super) fn surprises(subtests: &Subtests, with_messages: bool) -> Vec<String> {
-    let shown = |text: &str| untrusted_text(text, if with_messages { SHORT } else { usize::MAX });
-    let mut results: Vec<&Subtest> = subtests.unexpected().collect();
-    results.sort_by_key(|result| (result.status == SubtestStatus::Pass, result.name.is_some()));
-    let mut lines = Vec::new();
-    for result in results {
-        let label = shown(&result.label());
-        lines.push(match result.status {
-            SubtestStatus::Pass => format!("{label} passes, but is listed as a failure"),
-            status if result.message.is_empty() || !with_messages => format!("{label} is {status}"),
-            status => format!(
-                "{label} is {status}: {}",
-                shown(without_wrapping(&result.message))
-            ),
-        });
-    }
-    let missing = subtests.missing.iter();
-    lines.extend(missing.map(|label| format!("{} is listed, but missing", shown(label))));
-    lines
-}
-
-/// Returns the error that a message of testharness.js is about, if a promise was rejected with one.
-fn without_wrapping(message: &str) -> &str {
-    let error = message.strip_prefix("promise_test: Unhandled rejection with value: object \"");
-    error
-        .and_then(|error| error.strip_suffix('"'))
-        .unwrap_or(message)
-}
-
-/// Returns a line for each surprise that the reason of a failure has no room for.
-pub fn further_surprises(subtests: &Subtests) -> Vec<String> {
-    let lines = surprises(subtests, true);
-    lines.into_iter().skip(MAX_NAMED).collect()
-}
-
-/// Returns why a file fails, if it has surprises.
+/// Returns why a file fails, if any of its results is unexpected.
 fn explanation(subtests: &Subtests) -> Option<String> {
-    let mut lines = surprises(subtests, true);
-    let more = lines.len().saturating_sub(MAX_NAMED);
-    lines.truncate(MAX_NAMED);
-    if more > 0 {
-        lines.push(format!("... and {more} more subtests"));
-    }
-    (!lines.is_empty()).then(|| lines.join("\n"))
+    let all = unexpected_subtests(subtests);
+    let first = all.first()?;
+    Some(match all.len() - 1 {
+        0 => first.to_string(),
+        more => format!("{first} (and {more} more)"),
+    })
 }
 
 /// Adds to the judgement of a crash or a timeout how far the file has got.
 fn with_progress(mut judgement: Judgement, subtests: &Subtests) -> Judgement {
-    if let (Some(why), Some(last)) = (&mut judgement.why, subtests.named().last()) {
-        let label = untrusted_text(last.label(), SHORT);
-        why.push_str(&format!(" after the subtest {label}"));
+    let mut named = subtests.named();
+    let running = named.find(|subtest| subtest.status == SubtestStatus::Timeout);
+    let place = if running.is_some() { "in" } else { "after" };
+    if let Some(why) = &mut judgement.why
+        && let Some(subtest) = running.or_else(|| subtests.named().last())
+    {
+        let label = untrusted_text(subtest.label(), SHORT);
+        why.push_str(&format!(" {place} the subtest {label}"));
     }
     judgement
 }
@@ -200,18 +182,20 @@ mod tests {
     /// Judges records such as `a:FAIL`, where `:PASS` is the harness, and `!:text` an error. Each rule has the form `a*b:FAIL,PASS`.
     fn judged(records: &str, rules: &[&str], expected: Outcome, timed_out: bool) -> String {
         let mut stdout = "Flotilla:Subtests:@\n".to_owned();
+        let mut count = 0;
         for (name, status) in records
             .split(' ')
             .filter_map(|record| record.split_once(':'))
         {
             stdout.push_str(&match name {
-                "" => format!("@\tharness\t{status}\t\"\"\n"),
+                "" => format!("@\tharness\t{status}\t\"why\"\n"),
                 "!" => format!("@\terror\t\"{status}\"\n"),
-                name => format!("@\tsubtest\t{status}\t\"{name}\"\t\"\"\n"),
+                name => format!("@\tsubtest\t\"{name}\"\n@\tstatus\t{count}\t{status}\t\"\"\t0\n"),
             });
+            count += usize::from(!["", "!"].contains(&name));
         }
         let rule = |text: &&str| {
-            let (name, words) = text.split_once(':').unwrap();
+            let (name, words) = text.rsplit_once(':').unwrap();
             SubtestRule {
                 pieces: match name {
                     "" => Vec::new(),
@@ -245,14 +229,42 @@ mod tests {
             ("b:PASS :PASS", &["a:FAIL", "a:FAIL,MISSING"], "PASS"),
             (
                 "a:PASS :ERROR",
-                &["b:PASS", ":ERROR"],
+                &["b:PASS", "harness: why:ERROR"],
                 "FAIL \"b\" is listed",
             ),
             ("b:PASS :PASS", &["a*:FAIL"], "FAIL \"a\"* is listed"),
             ("ab:PASS ac:FAIL :PASS", &["ab:PASS", "a*:FAIL"], "PASS"),
-            ("a:FAIL :ERROR", &["*:FAIL,ERROR"], "FAIL harness is ERROR"),
-            ("a:PASS :ERROR", &[":ERROR"], "PASS"),
-            (":ERROR", &[":ERROR"], "FAIL harness is EMPTY"),
+            ("a:FAIL :ERROR", &["*:FAIL"], "FAIL harness is ERROR"),
+            ("a:PASS :ERROR", &["harness: why:ERROR"], "PASS"),
+            ("a:PASS :ERROR", &[":ERROR"], "FAIL harness is ERROR"),
+            ("a:PASS !:why !:why :ERROR", &["harness: why:ERROR"], "PASS"),
+            (
+                "a:PASS !:old :ERROR",
+                &["harness: old:ERROR"],
+                "FAIL harness is ERROR: why",
+            ),
+            (
+                "a:PASS !:new :PRECONDITION_FAILED",
+                &[":PRECONDITION_FAILED"],
+                "FAIL harness is ERROR: new",
+            ),
+            (":PRECONDITION_FAILED", &[":PRECONDITION_FAILED"], "PASS"),
+            (
+                "a:PASS !:old !:new :ERROR",
+                &["harness: old:ERROR"],
+                "FAIL harness is ERROR: new",
+            ),
+            (
+                "a:PASS !:new :ERROR",
+                &["harness: why:ERROR"],
+                "FAIL harness is ERROR: new",
+            ),
+            (
+                "a:PASS !:new",
+                &[":INCOMPLETE"],
+                "FAIL harness is ERROR: new",
+            ),
+            ("a:FAIL !:handled :PASS", &["a:FAIL"], "PASS"),
             (":PASS", &[], "FAIL harness is EMPTY"),
             ("a:PASS", &[], "FAIL harness is INCOMPLETE"),
         ] {
@@ -268,6 +280,12 @@ mod tests {
         assert_eq!(timed_out("a:FAIL", Outcome::Pass), late);
         assert_eq!(timed_out("a:PASS", Outcome::Timeout), late);
         assert_eq!(timed_out("a:FAIL", Outcome::Timeout), "FAIL \"a\" is FAIL");
+        let hanging = "a:PASS b:TIMEOUT c:NOTRUN";
+        assert_eq!(
+            timed_out(hanging, Outcome::Timeout),
+            "FAIL \"b\" is TIMEOUT (and 1 more)"
+        );
+        assert!(timed_out(hanging, Outcome::Pass).ends_with("in the subtest \"b\""));
         let with_error = timed_out("a:PASS !:new", Outcome::Timeout);
         assert_eq!(with_error, "FAIL harness is ERROR: new");
     }

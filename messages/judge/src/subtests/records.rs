@@ -3,17 +3,25 @@
 //!
 //! The first line of that driver is [`BEGIN`] and a random mark, which the test cannot know. Each record is that mark and
 //! fields with tabs between them, up to the end of a line. Texts are in [quotes](flotilla_messages::name::quote).
+//!
+//! | fields | meaning |
+//! |---|---|
+//! | `port ACTUAL USUAL` | a port of the server, and the one that WPT normally uses in its place |
+//! | `subtest NAME` | a subtest was created; it is NOTRUN so far |
+//! | `status INDEX STATUS MESSAGE LINE` | the subtest with this index has started (TIMEOUT so far) or ended; line 0 is unknown |
+//! | `error MESSAGE` | an uncaught error that the file does not allow |
+//! | `harness STATUS MESSAGE`, `skip REASON` | the last record |
 
 use std::collections::{HashMap, HashSet};
 
 use flotilla_messages::name::unquote;
-use flotilla_messages::{Captured, Exit, Judge, Subtest, SubtestStatus};
+use flotilla_messages::{Captured, Exit, Judge, Service, Subtest, SubtestStatus};
 use memchr::memmem;
 
 use super::tap::TapReader;
 
 /// What comes before the mark in the first line of the driver.
-const BEGIN: &[u8] = b"Flotilla:Subtests:";
+pub(super) const BEGIN: &[u8] = b"Flotilla:Subtests:";
 /// The most bytes of a line that are held. The driver shortens its texts so that a record is far smaller.
 const MAX_LINE: usize = 1 << 20;
 /// The most subtests of one file.
@@ -22,22 +30,30 @@ const MAX_SUBTESTS: usize = 250_000;
 const MAX_NAME_BYTES: usize = 16 << 20;
 /// The most bytes in their messages. Further subtests lose theirs.
 const MAX_MESSAGE_BYTES: usize = 1 << 20;
+/// The most uncaught errors with different causes.
+const MAX_ERRORS: usize = 100;
+/// What comes before a port of the server. Any other number may be equal to a port by chance.
+const BEFORE_PORT: [&str; 4] = ["localhost:", "127.0.0.1:", "localhost%3A", "127.0.0.1%3A"];
 
 /// The records of one process. All results count as expected so far.
 #[derive(Debug, Default)]
 pub struct Records {
-    /// The subtests, in the order of their ends.
+    /// The subtests, in the order of their creation.
     pub subtests: Vec<Subtest>,
     /// The status and the message of the harness, if it has completed.
     pub harness: Option<(SubtestStatus, String)>,
-    /// The first uncaught error that the file does not allow.
-    pub error: Option<String>,
+    /// The errors outside of all subtests, one for each cause.
+    pub errors: Vec<Subtest>,
+    /// Whether a record could not be read, so that results may be missing.
+    pub is_damaged: bool,
     /// Why the driver has given up on the test, if it has.
     pub skipped: Option<String>,
     /// Whether there were more subtests than can be kept.
     pub is_overfull: bool,
     /// The mark; empty before the driver's first line.
-    mark: Vec<u8>,
+    pub(super) mark: Vec<u8>,
+    /// The server's ports in this run, each with its usual number.
+    ports: Vec<(String, String)>,
     /// The end of the line that has not ended yet.
     begun: Vec<u8>,
     /// The state of the reader, if the output is TAP.
@@ -100,28 +116,67 @@ impl Records {
         {
             let fields = String::from_utf8_lossy(&line[at + self.mark.len()..]);
             // Another thread may have printed into the middle of the record. Its subtest must not vanish unnoticed.
-            if self.read_record(&fields).is_none() {
-                let message = "the output has a damaged record of a subtest".into();
-                self.harness = Some((SubtestStatus::Error, message));
-            }
+            self.is_damaged |= self.read_record(&fields).is_none();
         }
     }
 
     /// Returns `None` if the fields are malformed.
     fn read_record(&mut self, fields: &str) -> Option<()> {
-        let text = |field: &str| Some(unquote(field)?.ok()?.0);
         match fields.split('\t').collect::<Vec<_>>()[..] {
-            ["", "subtest", status, name, message] => {
-                self.add(SubtestStatus::named(status)?, text(name)?, text(message)?);
+            ["", "port", actual, usual] if self.ports.len() < Service::MAX_PORTS => {
+                self.ports.push((actual.into(), usual.into()));
+            }
+            ["", "subtest", name] => {
+                self.add(SubtestStatus::NotRun, self.text(name)?, String::new());
+            }
+            ["", "status", index, status, message, line] => {
+                let index: usize = index.parse().ok()?;
+                let message = self.text(message)?;
+                self.message_bytes += message.len();
+                let subtest = self.subtests.get_mut(index)?;
+                subtest.status = SubtestStatus::named(status)?;
+                subtest.line = line.parse().ok().filter(|line| *line > 0);
+                if self.message_bytes <= MAX_MESSAGE_BYTES {
+                    subtest.message = message;
+                }
             }
             ["", "harness", status, message] => {
-                self.harness = Some((SubtestStatus::named(status)?, text(message)?));
+                self.harness = Some((SubtestStatus::named(status)?, self.text(message)?));
             }
-            ["", "error", message] => self.error = Some(text(message)?),
-            ["", "skip", reason] => self.skipped = Some(text(reason)?),
+            ["", "error", message] => self.add_error(self.text(message)?),
+            ["", "skip", reason] => self.skipped = Some(self.text(reason)?),
             _ => return None,
         }
         Some(())
+    }
+
+    /// Returns the text of a field with the server's usual ports, so that names are the same in each run.
+    fn text(&self, field: &str) -> Option<String> {
+        let (mut text, _) = unquote(field)?.ok()?;
+        if self.ports.is_empty() {
+            return Some(text);
+        }
+        for host in BEFORE_PORT {
+            let mut pieces = text.split(host);
+            let mut stable = pieces.next().unwrap_or_default().to_owned();
+            for piece in pieces {
+                let rest = piece.trim_start_matches(|char: char| char.is_ascii_digit());
+                let port = &piece[..piece.len() - rest.len()];
+                let known = self.ports.iter().find(|(actual, _)| actual == port);
+                stable.extend([host, known.map_or(port, |(_, usual)| usual), rest]);
+            }
+            text = stable;
+        }
+        Some(text)
+    }
+
+    /// Adds an error outside of all subtests, unless there is one with the same cause.
+    pub(super) fn add_error(&mut self, message: String) {
+        let error = Subtest::harness_error(message);
+        self.is_overfull |= self.errors.len() >= MAX_ERRORS;
+        if !self.is_overfull && self.errors.iter().all(|known| known.name != error.name) {
+            self.errors.push(error);
+        }
     }
 
     /// Adds a subtest, unless there are too many.
@@ -217,7 +272,7 @@ mod tests {
     proptest! {
         #[test]
         fn a_name_survives_in_pieces_of_any_size(name: String, size in 1..40_usize) {
-            let text = format!("Flotilla:Subtests:@7\nown words@7\tsubtest\tFAIL\t{}\t\"why\"\n", quote(&name));
+            let text = format!("Flotilla:Subtests:@7\nown words@7\tsubtest\t{}\n", quote(&name));
             let mut records = Records::default();
             text.as_bytes().chunks(size).for_each(|piece| records.read(piece));
             prop_assert_eq!(names(&records), [&name]);
@@ -233,12 +288,24 @@ mod tests {
         let mut records = Records::default();
         records.read(b"Flotilla:Subtests:@7\nFlotilla:Subtests:@8\n@8\tharness\tPASS\t\"\"\n");
         for name in ["a", "a (2)", "a", "a"] {
-            records.read(format!("@7\tsubtest\tPASS\t\"{name}\"\t\"\"\n").as_bytes());
+            records.read(format!("@7\tsubtest\t\"{name}\"\n").as_bytes());
         }
         records.finish(Exit::Code(0));
         assert_eq!(names(&records), ["a", "a (2)", "a (3)", "a (4)"]);
         assert_eq!(records.harness, None);
-        records.read(b"@7\tsubtest\tFAIL\t\"cut\n");
-        assert!(matches!(records.harness, Some((SubtestStatus::Error, _))));
+        assert!(!records.is_damaged);
+        records.read(b"@7\tsubtest\t\"cut\n@7\tharness\tPASS\t\"\"\n");
+        assert!(records.is_damaged);
+    }
+
+    #[test]
+    fn only_a_port_after_a_host_of_the_server_gets_its_usual_number() {
+        let mut records = Records::default();
+        records.read(b"Flotilla:Subtests:@\n@\tport\t4321\t8000\n@\tport\t8000\t8443\n");
+        records.read(
+            b"@\tsubtest\t\"localhost:4321/?127.0.0.1%3A8000, localhost:43210, a:4321, 4321\"\n",
+        );
+        let stable = "localhost:8000/?127.0.0.1%3A8443, localhost:43210, a:4321, 4321";
+        assert_eq!(names(&records), [stable]);
     }
 }

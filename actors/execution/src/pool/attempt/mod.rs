@@ -104,12 +104,12 @@ impl<'a> Attempt<'a> {
             marker: setup.run.value(services::LEASE),
             scratch: setup.scratch.clone(),
         };
-        let ports = match services.ports(service, place, self.switch) {
-            Some(Ok(ports)) => ports,
+        let access = match services.access(service, place, self.switch) {
+            Some(Ok(access)) => access,
             Some(Err(error)) => return self.unable(error.to_string()),
             None => return LeaseResult::Withdrawn,
         };
-        let mut result = self.run_prepared(ports.told_case(&case), false);
+        let mut result = self.run_prepared(access.told_case(&case), false);
         if let LeaseResult::Judged(judged) = &mut result {
             if let Err(error) = services.check(service) {
                 return self.unable(error.to_string());

@@ -1,17 +1,17 @@
 //! The text of one failure: what failed, why, where, and what to do next. Each of these is said once.
 
 use annotate_snippets::{AnnotationKind, Group, Level, Renderer, Snippet};
-use flotilla_judge::hunks;
+use flotilla_judge::{UnexpectedSubtest, hunks};
 use flotilla_messages::confinement::{PEERS_CONFINE, denial};
 use flotilla_messages::judge::COMMENTS_OF;
 use flotilla_messages::name::typed;
-use flotilla_messages::untrusted::with_bytes_shown;
+use flotilla_messages::untrusted::{LONG, untrusted_lines, untrusted_text, with_bytes_shown};
 use flotilla_messages::{Judge, Outcome, Reason, SourceExcerpt, SourceLine, TestName, TestReport};
 
 use super::printed::{Printed, relative};
 use crate::results::context::{BlockCount, Context};
 use crate::results::failed_tests::{heading, joined};
-use crate::results::failure::{self, without_uncaught};
+use crate::results::failure::{self, MAX_SUBTESTS, without_uncaught};
 use crate::text::format::{command_line, counted, sentence, shortened};
 use crate::text::stream::{Console, Style};
 
@@ -187,9 +187,17 @@ impl Block {
             .as_deref()
             .filter(|_| attempt.outcome == Outcome::Fail);
 
-        if !difference.is_some_and(|difference| says_it_all(difference, &message)) {
+        let subtests = failure::unexpected_subtests(attempt);
+        let is_repeated = match difference {
+            Some(difference) => says_it_all(difference, &message),
+            None => attempt.outcome == Outcome::Fail && !subtests.is_empty(),
+        };
+        if !is_repeated {
             lines.add_lines(INDENT, Style::Message, message.lines());
         }
+        let shows_all = context.shows.blocks == BlockCount::All && context.shows.failed;
+        let (first, others) = subtests.split_at(subtests.len().min(1));
+        lines.add_subtests(first, 1);
         let is_in_expected =
             |place: &SourceLine| difference.map(expected_file) == Some(&place.file);
         if let Some(place) = place.filter(|place| !is_in_expected(place))
@@ -197,6 +205,17 @@ impl Block {
         {
             lines.add_source(&place, source);
         }
+        if source.is_some() && !others.is_empty() {
+            lines.add_gap();
+        }
+        lines.add_subtests(
+            others,
+            if shows_all {
+                usize::MAX
+            } else {
+                MAX_SUBTESTS - 1
+            },
+        );
         if let Some(difference) = difference {
             lines.add_difference(difference);
             let judge = attempt.case.as_ref().map(|case| &case.judge);
@@ -215,8 +234,6 @@ impl Block {
         }
         // The user has asked for the output, which is then shown as it is.
         if context.shows.failed {
-            let subtests = failure::further_subtests(attempt).unwrap_or_default();
-            lines.add_lines(INDENT, Style::Message, subtests.lines());
             lines
                 .text
                 .push_str(&failure::streams(attempt, lines.console));
@@ -396,6 +413,28 @@ impl Lines<'_> {
                 );
                 self.add(indent, Style::Faint, &note);
             }
+        }
+    }
+
+    /// Adds a row for each of the first subtests, with its message below.
+    fn add_subtests(&mut self, subtests: &[UnexpectedSubtest<'_>], limit: usize) {
+        for subtest in subtests.iter().take(limit) {
+            let label = untrusted_text(&subtest.label, MAX_COLUMNS);
+            self.add(
+                INDENT,
+                Style::Message,
+                &format!("{} {label}", subtest.verdict()),
+            );
+            self.add_lines(
+                QUOTED,
+                Style::Plain,
+                untrusted_lines(subtest.message, LONG).lines(),
+            );
+        }
+        if let more @ 1.. = subtests.len().saturating_sub(limit) {
+            let more = counted(more, "more subtest");
+            let note = format!("... and {more}; --show-output=failed shows all");
+            self.add(INDENT, Style::Faint, &note);
         }
     }
 

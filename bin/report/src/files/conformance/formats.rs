@@ -1,6 +1,7 @@
 //! The scores of a run as Markdown, as JSON, as a page and as a badge.
 
 use std::collections::BTreeMap;
+use std::time::SystemTime;
 
 use flotilla_messages::Conclusion;
 use flotilla_messages::untrusted::{NAME, SHORT, untrusted_text};
@@ -9,7 +10,8 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 use serde_json::json;
 
 use super::scores::{Score, Scores};
-use crate::text::format::{clause, sentence};
+use crate::record::Versions;
+use crate::text::format::{clause, sentence, time};
 use crate::text::printable::on_one_line;
 use crate::text::stream::{Console, Style};
 
@@ -28,9 +30,6 @@ const BAR_COLUMNS: u64 = 20;
 const FEATURE_RULE: &str =
     "A file is left out of a feature if it needs another one that is wholly missing.";
 
-/// The heading of a column that counts files.
-const FILES: &str = "files";
-
 /// The rows of a table: a name and its score.
 type Rows = Vec<(String, Score)>;
 
@@ -40,6 +39,10 @@ pub struct ScoreCard<'a> {
     pub scores: &'a Scores,
     /// The file name of the engine; empty if it is not known.
     pub engine: &'a str,
+    /// When the run started.
+    pub started: SystemTime,
+    /// What was tested.
+    pub versions: &'a Versions,
     /// Why the scores may not cover all tests, if so.
     pub partial: Option<String>,
     /// How the run ended.
@@ -69,20 +72,22 @@ impl ScoreCard<'_> {
 
     fn counts(&self) -> String {
         let total = self.scores.total();
-        let (unit, rule) = match self.scores.scoring {
-            Scoring::BySubtest => (
-                "Subtests",
-                "A file that is skipped or does not complete counts as one more that has not passed. HTML is left out.",
-            ),
-            _ => ("Files", "A skipped file counts as not passed."),
-        };
         format!(
-            "{unit} that pass: {} of {} (failing: {}, skipped: {}). {rule}",
+            "Files that pass: {} of {} (failing: {}, skipped: {}). {}",
             total.passed,
             total.tests,
             total.failed(),
-            total.skipped
+            total.skipped,
+            self.scores.rule()
         )
+    }
+
+    /// Returns what a reader needs to compare the scores with others.
+    fn provenance(&self) -> String {
+        let [engine, suite] = [&self.versions.engine, &self.versions.suite]
+            .map(|version| untrusted_text(version.as_deref().unwrap_or("unknown"), SHORT));
+        let date = time(self.started);
+        format!("Date: {date} UTC. Engine version: {engine}. Suite revision: {suite}.")
     }
 
     /// Returns what the scores do not show: that tests are missing, or that the run was red although none failed.
@@ -105,15 +110,13 @@ impl ScoreCard<'_> {
         let mut parts = vec![
             format!("# {}\n", self.title()),
             format!("{}\n", self.counts()),
+            format!("{}\n", escaped(&self.provenance())),
         ];
         parts.extend(self.warning().map(|warning| warning + "\n"));
         parts.extend(tables(self.scores));
         let features = features(self.scores);
         if !features.is_empty() {
-            parts.extend([
-                format!("{FEATURE_RULE}\n"),
-                table("feature", FILES, &features),
-            ]);
+            parts.extend([format!("{FEATURE_RULE}\n"), table("feature", &features)]);
         }
         parts.join("\n")
     }
@@ -123,12 +126,17 @@ impl ScoreCard<'_> {
         let mut document = json!({
             "conclusion": self.conclusion,
             "partial": self.partial,
+            "date": time(self.started),
+            "versions": self.versions,
             "total": self.scores.total(),
             "areas": BTreeMap::from_iter(directories(self.scores, TABLE_DEPTH)),
         });
         if self.scores.scoring == Scoring::ByFeature {
             document["editions"] = json!(BTreeMap::from_iter(editions(self.scores)));
             document["features"] = json!(self.scores.features());
+        }
+        if self.scores.scoring == Scoring::BySubtest {
+            document["other_scopes"] = json!(BTreeMap::from_iter(self.scores.other_scopes()));
         }
         format!("{document:#}\n")
     }
@@ -139,6 +147,11 @@ impl ScoreCard<'_> {
         let lists = [
             ("Features", features(self.scores), FEATURE_RULE),
             ("Editions", editions(self.scores), ""),
+            (
+                "Other scopes",
+                self.scores.other_scopes(),
+                "These files are not part of the score.",
+            ),
         ];
         let page = html! {
             (DOCTYPE)
@@ -153,6 +166,7 @@ impl ScoreCard<'_> {
                     header {
                         h1 { (self.title()) }
                         p.muted { (self.counts()) }
+                        p.muted { (self.provenance()) }
                         @if let Some(warning) = self.warning() { p.note.warn { (warning) } }
                     }
                     section.card {
@@ -204,13 +218,17 @@ impl ScoreCard<'_> {
 pub fn overview(scores: &Scores, console: &Console) -> String {
     let mut areas = directories(scores, 1);
     areas.push(("all".into(), scores.total()));
-    let tables = [areas, editions(scores)];
+    let mut others = scores.other_scopes();
+    for (name, _) in &mut others {
+        name.push_str(" (unscored)");
+    }
+    let tables = [areas, editions(scores), others];
     let names = tables.iter().flatten().map(|(name, _)| name.len());
     let width = names.max().unwrap_or_default().min(NAME);
     let digits = scores.total().tests.to_string().len();
 
     let title = match scores.scoring {
-        Scoring::BySubtest => "Subtests that pass:",
+        Scoring::BySubtest => "Mean score of the .any.js files, and those that pass entirely:",
         _ => "Files that pass in all modes:",
     };
     let mut text = console.styled(Style::Strong, title);
@@ -218,7 +236,7 @@ pub fn overview(scores: &Scores, console: &Console) -> String {
         text.push('\n');
         for (name, score) in rows {
             let name = untrusted_text(name, NAME);
-            let full = (score.passed * BAR_COLUMNS / score.tests.max(1)) as usize;
+            let full = (score.rate() * BAR_COLUMNS as f64) as usize;
             let bar = console.styled(Style::Good, &"█".repeat(full))
                 + &console.styled(Style::Faint, &"·".repeat(BAR_COLUMNS as usize - full));
             let skipped = clause(
@@ -273,24 +291,30 @@ pub fn features(scores: &Scores) -> Rows {
     rows
 }
 
-/// Formats the tables of directories and of editions.
+/// Formats the tables of directories, of editions and of other scopes.
 fn tables(scores: &Scores) -> Vec<String> {
     let mut rows = directories(scores, TABLE_DEPTH);
     rows.push(("all".into(), scores.total()));
-    match scores.scoring {
-        Scoring::ByFeature => vec![
-            table("area", FILES, &rows),
-            table("edition", FILES, &editions(scores)),
-        ],
-        Scoring::ByModule => vec![table("module", FILES, &rows)],
-        Scoring::BySubtest => vec![table("directory", "of", &rows)],
+    let title = match scores.scoring {
+        Scoring::ByFeature => "area",
+        Scoring::ByModule => "module",
+        Scoring::BySubtest => "directory",
+    };
+    let others = [
+        ("edition", editions(scores)),
+        ("not in the score", scores.other_scopes()),
+    ];
+    let mut tables = vec![table(title, &rows)];
+    for (title, rows) in others.iter().filter(|(_, rows)| !rows.is_empty()) {
+        tables.push(table(title, rows));
     }
+    tables
 }
 
-/// Returns a name that a tree has chosen as Markdown that shows it.
-fn as_markdown(name: &str) -> String {
+/// Returns the Markdown that shows a line of text as it is.
+fn escaped(line: &str) -> String {
     let mut text = String::new();
-    for letter in untrusted_text(name, SHORT).chars() {
+    for letter in line.chars() {
         if "\\`*[]<>|&~$@".contains(letter) {
             text.push('\\');
         }
@@ -299,13 +323,16 @@ fn as_markdown(name: &str) -> String {
     text
 }
 
-/// Formats a Markdown table that is also readable as plain text. `total` heads the column of the totals.
-fn table(title: &str, total: &str, rows: &Rows) -> String {
-    let rows = Vec::from_iter(rows.iter().map(|(name, score)| (as_markdown(name), score)));
+/// Formats a Markdown table that is also readable as plain text.
+fn table(title: &str, rows: &Rows) -> String {
+    let rows = Vec::from_iter(
+        rows.iter()
+            .map(|(name, score)| (escaped(&untrusted_text(name, SHORT)), score)),
+    );
     let widths = rows.iter().map(|(name, _)| name.chars().count());
     // One long name in a record must not widen all rows.
     let width = widths.fold(title.len(), usize::max).min(100);
-    let mut text = format!("| {title:<width$} | passed | {total:>6} |         | skipped |\n");
+    let mut text = format!("| {title:<width$} | passed |  files |         | skipped |\n");
     text.push_str(&format!(
         "|-{:-<width$}-|-------:|-------:|--------:|--------:|\n",
         ""
@@ -315,6 +342,7 @@ fn table(title: &str, total: &str, rows: &Rows) -> String {
             passed,
             skipped,
             tests,
+            ..
         } = score;
         text.push_str(&format!(
             "| {name:<width$} | {passed:>6} | {tests:>6} | {:>7} | {skipped:>7} |\n",
@@ -344,7 +372,7 @@ fn cells(name: &str, score: Score) -> Markup {
     html! {
         span.name { (on_one_line(name)) }
         span.number.muted title={ (score.failed()) " fail, " (score.skipped) " skipped" } { (score.passed) " / " (score.tests) }
-        progress value=(score.passed) max=(score.tests) {}
+        progress value=(score.rate()) {}
         span.number { (score.percent()) }
     }
 }
@@ -362,6 +390,11 @@ mod tests {
         ScoreCard {
             scores,
             engine: "myjs",
+            started: SystemTime::UNIX_EPOCH,
+            versions: &Versions {
+                engine: None,
+                suite: None,
+            },
             partial: partial.map(String::from),
             conclusion: end.conclusion(),
         }

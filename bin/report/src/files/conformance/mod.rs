@@ -7,6 +7,7 @@ mod scores;
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use flotilla_messages::{Cases, Event, EventKind, Reporter, RunEnd};
 use flotilla_suites::{TEST262, WPT};
@@ -15,6 +16,7 @@ pub use formats::{directories, editions, features};
 pub use scores::{Score, Scorer, Scores};
 
 use crate::files::ReportFile;
+use crate::record::Versions;
 use crate::results::context::Context;
 use crate::text::stream::Console;
 
@@ -32,6 +34,11 @@ pub struct Conformance {
     selection: Option<String>,
     /// The file name of the engine.
     engine: String,
+    /// When the run started.
+    started: SystemTime,
+    versions: Versions,
+    /// Whether any test has finished.
+    has_results: bool,
     /// Whether the run has ended. Its end comes again if the conclusion changes, and only the files follow that.
     has_ended: bool,
 }
@@ -58,13 +65,17 @@ impl Conformance {
             cases,
             selection: (!is_whole).then_some(selection),
             engine: String::new(),
+            started: SystemTime::now(),
+            versions: context.versions.clone(),
+            has_results: false,
             has_ended: false,
         }
     }
 
     fn end(&mut self, end: &RunEnd) {
         let is_first_end = !std::mem::replace(&mut self.has_ended, true);
-        if is_first_end {
+        // A run that broke before its first result says nothing about the engine, least of all 0 %.
+        if is_first_end && self.has_results {
             self.scorer.note_skipped(&*self.cases);
         }
         let scores = self.scorer.scores();
@@ -76,6 +87,8 @@ impl Conformance {
         let card = ScoreCard {
             scores,
             engine: &self.engine,
+            started: self.started,
+            versions: &self.versions,
             partial: conclusion.incomplete_because().or(only),
             conclusion,
         };
@@ -114,13 +127,17 @@ impl Reporter for Conformance {
     fn event(&mut self, event: &Event) {
         match &event.kind {
             EventKind::RunStarted(header) => {
+                self.started = event.at;
                 let engine = header
                     .builds
                     .first()
                     .and_then(|build| Path::new(&build.engine).file_name());
                 self.engine = engine.unwrap_or_default().display().to_string();
             }
-            EventKind::Finished(report) => self.scorer.note(report),
+            EventKind::Finished(report) => {
+                self.has_results = true;
+                self.scorer.note(report);
+            }
             EventKind::RunFinished(end) => self.end(end),
             _ => {}
         }

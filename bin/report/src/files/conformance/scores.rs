@@ -5,17 +5,20 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_messages::subtests::split_variant;
 use flotilla_messages::{
-    CaseId, Cases, Labels, Outcome, SubtestStatus, Subtests, TestName, TestReport,
+    CaseId, Cases, Labels, Outcome, Subtest, SubtestStatus, Subtests, TestName, TestReport,
 };
 use flotilla_suites::{Edition, Hints, Scoring, TEST262, WPT};
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 use crate::record::RunInfo;
 
 /// A function that returns the labels of a test.
 pub type Lookup = Box<dyn Fn(CaseId) -> Option<Labels>>;
 
-/// The numbers of some test files, or of their subtests. A file that was skipped counts as one subtest.
+/// The points of a file that passes entirely.
+const FULL_POINTS: u64 = 1_000_000_000;
+
+/// The numbers of some test files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Score {
     /// The files of which all runs passed.
@@ -24,31 +27,27 @@ pub struct Score {
     pub skipped: u64,
     /// All files, the skipped ones too: to skip a test must not improve the score.
     pub tests: u64,
+    /// The sum of the files' points. Only a file with subtests can get a part of [`FULL_POINTS`].
+    #[serde(serialize_with = "in_files")]
+    points: u64,
+}
+
+fn in_files<S: Serializer>(points: &u64, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_f64(*points as f64 / FULL_POINTS as f64)
 }
 
 impl Score {
     fn add(&mut self, file: &ScoredFile) {
-        if let Some(subtests) = file.subtests {
-            self.passed += subtests.passed;
-            self.tests += subtests.tests;
-            return;
-        }
-        self.passed += u64::from(file.result == FileResult::Passed);
-        self.skipped += u64::from(file.result == FileResult::Skipped);
+        let points = file.points.values().sum::<u64>() / file.points.len() as u64;
+        self.points += points;
+        self.passed += u64::from(points == FULL_POINTS);
+        self.skipped += u64::from(file.result == FileResult::Skipped && points == 0);
         self.tests += 1;
     }
 
-    /// Returns the score of a file's subtests. If its harness has not ended well, that counts as one that fails: nobody
-    /// knows how many have not run.
-    fn of_subtests(subtests: &Subtests) -> Self {
-        let passed = subtests
-            .named()
-            .filter(|subtest| subtest.status == SubtestStatus::Pass);
-        Self {
-            passed: passed.count() as u64,
-            skipped: 0,
-            tests: subtests.named().count() as u64 + u64::from(!subtests.is_complete()),
-        }
+    /// Returns the mean of the files' scores, from 0 to 1.
+    pub fn rate(self) -> f64 {
+        self.points as f64 / (self.tests.max(1) * FULL_POINTS) as f64
     }
 
     /// Returns the number of files that ran and did not pass.
@@ -58,10 +57,26 @@ impl Score {
 
     /// Returns the percentage, rounded down to a tenth: only if all tests pass it is 100.
     pub fn percent(self) -> String {
-        let tenths = (self.passed * 1000)
-            .checked_div(self.tests)
-            .unwrap_or_default();
+        if self.tests == 0 {
+            return "no score".into();
+        }
+        let tenths = self.points / (FULL_POINTS / 1000) / self.tests;
         format!("{}.{} %", tenths / 10, tenths % 10)
+    }
+}
+
+/// Returns the points for the share of a file's subtests that pass.
+fn points_of(subtests: &Subtests) -> u64 {
+    let passes = |subtest: &&Subtest| subtest.status == SubtestStatus::Pass;
+    let passed = subtests.named().filter(passes).count() as u64;
+    let mut all = subtests.named().count() as u64;
+    // After an error of the harness, further subtests may never have been created.
+    if passed == all && !subtests.is_complete() || all == 0 {
+        all += 1;
+    }
+    match subtests.process {
+        Outcome::Crash => 0,
+        _ => FULL_POINTS * passed / all,
     }
 }
 
@@ -81,14 +96,16 @@ struct ScoredFile {
     features: Vec<String>,
     is_negative: bool,
     result: FileResult,
-    /// The score of its subtests in its worst run, if it has any.
-    subtests: Option<Score>,
+    /// The points of the worst run of each of its variants in WPT's sense, such as `?1-10`; never empty.
+    points: BTreeMap<String, u64>,
 }
 
 /// The scores of a run.
 #[derive(Debug, Default)]
 pub struct Scores {
     files: BTreeMap<String, ScoredFile>,
+    /// The `.window.js` and `.worker.js` files of WPT. Hosts choose whether to run them, so they are not among the others.
+    of_other_scopes: BTreeMap<String, ScoredFile>,
     /// What is counted. Only test262 has editions and features, and Node.js has modules in place of directories.
     pub scoring: Scoring,
 }
@@ -101,6 +118,27 @@ impl Scores {
             Scoring::ByModule => "Node.js tests",
             Scoring::BySubtest => "WPT",
         }
+    }
+
+    /// Returns how the score is computed, for readers.
+    pub fn rule(&self) -> &'static str {
+        match self.scoring {
+            Scoring::BySubtest => {
+                "The score is the mean over the .any.js files of the share of their subtests that pass. A file that crashes or is \
+                 skipped scores 0."
+            }
+            _ => "A skipped file counts as not passed.",
+        }
+    }
+
+    /// Returns the scores of WPT's `.window.js` and `.worker.js` files.
+    pub fn other_scopes(&self) -> Vec<(String, Score)> {
+        let mut scores: BTreeMap<String, Score> = BTreeMap::new();
+        for (name, file) in &self.of_other_scopes {
+            let scope = name.rsplit('.').next().unwrap_or_default();
+            scores.entry(format!(".{scope}.js")).or_default().add(file);
+        }
+        scores.into_iter().collect()
     }
 
     /// Returns the score of all files.
@@ -237,27 +275,23 @@ impl Scorer {
             Outcome::Skip => FileResult::Skipped,
             Outcome::Fail | Outcome::Crash | Outcome::Timeout => FileResult::Failed,
         };
-        self.add(&report.name, (self.lookup)(report.test), result);
-        if let Some(subtests) = report.subtests()
-            && let Some(file) = self.scores.files.get_mut(&report.name.name)
-        {
-            let both = file
-                .subtests
-                .into_iter()
-                .chain([Score::of_subtests(subtests)]);
-            file.subtests = both.min_by_key(|score| score.passed);
-        }
+        let points = match report.subtests() {
+            Some(subtests) if self.scores.scoring == Scoring::BySubtest => points_of(subtests),
+            _ if result == FileResult::Passed => FULL_POINTS,
+            _ => 0,
+        };
+        self.add(&report.name, (self.lookup)(report.test), result, points);
     }
 
     /// Counts the tests that a run has skipped, once it has ended.
     pub fn note_skipped(&mut self, cases: &dyn Cases) {
         for test in cases.skipped_tests() {
-            self.add(&test.name, test.labels, FileResult::Skipped);
+            self.add(&test.name, test.labels, FileResult::Skipped, 0);
         }
     }
 
     /// Counts one run of a test. One that cannot be read has no labels.
-    fn add(&mut self, name: &TestName, labels: Option<Labels>, result: FileResult) {
+    fn add(&mut self, name: &TestName, labels: Option<Labels>, result: FileResult, points: u64) {
         let is_of_suite = match self.scores.scoring {
             // Pages have no labels. They are for browsers, so they say nothing about a runtime.
             Scoring::BySubtest => {
@@ -266,6 +300,8 @@ impl Scorer {
             _ => name.suite == TEST262,
         };
         let labels = labels.unwrap_or_default();
+        // The query of a variant may have slashes.
+        let (path, variant) = split_variant(&name.name);
         let (key, directory) = if self.scores.scoring == Scoring::ByModule {
             // Node has tests of one name in several suites, and as both script and module.
             let module = if labels.area.is_empty() {
@@ -275,12 +311,10 @@ impl Scorer {
             };
             (name.to_string(), module.as_str())
         } else if is_of_suite {
-            // The query of a variant may have slashes.
-            let (file, _) = split_variant(&name.name);
-            let directory = file
+            let directory = path
                 .rsplit_once('/')
                 .map_or(".", |(directory, _)| directory);
-            (name.name.clone(), directory)
+            (path.to_owned(), directory)
         } else {
             return;
         };
@@ -291,15 +325,21 @@ impl Scorer {
                 || name.detail.as_deref() == Some("module"),
             intl: directory.starts_with("intl402"),
         };
-        let file = self.scores.files.entry(key).or_insert_with(|| ScoredFile {
+        let files = match self.scores.scoring {
+            Scoring::BySubtest if !path.ends_with(".any") => &mut self.scores.of_other_scopes,
+            _ => &mut self.scores.files,
+        };
+        let file = files.entry(key).or_insert_with(|| ScoredFile {
             directory: directory.to_owned(),
             edition: Edition::needed_by(hints, &self.proposed),
             features: labels.features.clone(),
             is_negative: labels.is_negative,
             result,
-            subtests: None,
+            points: BTreeMap::new(),
         });
         file.result = file.result.max(result);
+        let worst = file.points.entry(variant.to_owned()).or_insert(points);
+        *worst = points.min(*worst);
     }
 
     /// The scores so far.
@@ -334,6 +374,7 @@ pub mod tests {
                     ..Labels::default()
                 }),
                 *result,
+                if *result == Passed { FULL_POINTS } else { 0 },
             );
         }
         scorer.scores
@@ -363,7 +404,8 @@ pub mod tests {
             Score {
                 passed: 2,
                 skipped: 2,
-                tests: 9
+                tests: 9,
+                points: 2 * FULL_POINTS
             }
         );
     }
@@ -388,6 +430,7 @@ pub mod tests {
                 passed,
                 skipped: 0,
                 tests,
+                points: passed * FULL_POINTS,
             }
             .percent()
         };

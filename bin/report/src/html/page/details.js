@@ -40,14 +40,20 @@ function details(test, action) {
   );
 }
 
+function subtestRows(subtests) {
+  const row = ([verdict, name, message]) => h("li", h("span.badge.bad", verdict), h("span", name), message && h("pre", message));
+  return h("ul.subtests", subtests.map(row));
+}
+
 function attemptEvidence(attempt) {
   const block = (title, content, action) =>
     h("div.block", h("header", h("h3", title), action), h("pre", { tabindex: 0 }, content));
   return h(
     "div.stack",
     h(`p.note.${toneOf(attempt.verdict)}`, attempt.message),
+    attempt.subtests && subtestRows(attempt.subtests.slice(0, 1)),
     attempt.source && block(`${attempt.source.file}:${attempt.source.line}`, sourceLines(attempt.source)),
-    attempt.subtests && block("Further subtests", attempt.subtests),
+    attempt.subtests?.length > 1 && subtestRows(attempt.subtests.slice(1)),
     attempt.stacks && block("Stacks", attempt.stacks),
     attempt.difference && block("Diff", differenceLines(attempt.difference)),
     attempt.stderr && block("Standard error", coloured(attempt.stderr)),

@@ -92,19 +92,16 @@ function slowestView(view) {
 }
 
 function conformanceView(view) {
-  const { total, areas, editions, features, bySubtest } = data.conformance;
-  const [unit, rule] = bySubtest
-    ? ["Subtests", "A file that is skipped or does not complete counts as one more that has not passed."]
-    : ["Files", "A file passes if all its runs pass, whatever was expected. A skipped file counts as not passed."];
+  const { total, areas, editions, scopes, features, rule } = data.conformance;
   const failing = (score) => score.files - score.passed;
-  const rate = (score) => score.passed / score.files;
+  const rate = (score) => score.rate;
   const card = (title, scores, cell = (score) => score.name) =>
     scores.length > 0 &&
     tableCard(
       `By ${title.toLowerCase()}`,
       [
         { title, cell },
-        { title: unit, cell: (score) => number(score.files), rank: (score) => score.files },
+        { title: "Files", cell: (score) => number(score.files), rank: (score) => score.files },
         {
           title: "Not passed",
           cell: (score) => (failing(score) ? number(failing(score)) : h("span.muted", "–")),
@@ -120,12 +117,12 @@ function conformanceView(view) {
     h(
       "p",
       h("strong", total.percent),
-      ` of the ${unit.toLowerCase()} pass: ${number(total.passed)} of ${number(total.files)}. `,
+      ` (files that pass: ${number(total.passed)} of ${number(total.files)}). `,
       h("span.muted", rule),
     ),
     h(
       "div.columns",
-      h("div.stack", card("Area", areas, areaLink), card("Edition", editions)),
+      h("div.stack", card("Area", areas, areaLink), card("Edition", editions), card("Other scope", scopes)),
       card(
         "Feature",
         features.toSorted((a, b) => failing(b) - failing(a)),

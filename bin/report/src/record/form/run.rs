@@ -112,12 +112,22 @@ forms! {
         by_module: bool,
         /// Whether the score counts subtests, as for the Web Platform Tests.
         by_subtest: bool,
+        /// What its score is about.
+        versions: Versions,
         /// Whether `runner runs import` has made this record.
         imported: bool,
         /// If `runner runs merge` has made it, the number of its parts. The other fields are those of the first one.
         merged: usize,
         /// If these parts are of several configurations, their labels. The `detail` of each test then ends with one of them.
         matrix: Vec<String>,
+    }
+
+    /// The versions of what a scored run has tested.
+    struct Versions {} optional {
+        /// The first line that the engine prints for `--version`. It is asked only with `--conformance`, and by shards.
+        engine: Option<String>,
+        /// The commit of the suite, if its directory is a git checkout of its own.
+        suite: Option<String>,
     }
 
     /// What a run was asked for. Options have their long names without the dashes, and values as in `runner.toml`.

@@ -358,7 +358,7 @@ forms! {
 
     /// The subtests of a file of the Web Platform Tests.
     struct SubtestsForm {
-        /// The subtests in the order of their ends, and last the harness, unless the process crashed or timed out.
+        /// The subtests in the order of their creation, followed by the errors or the result of the harness.
         results: Vec<SubtestForm>,
         /// The outcome of the process alone: `pass`, `crash` or `timeout`.
         process: Word,
@@ -374,10 +374,12 @@ forms! {
         /// Whether the lists allow this status.
         as_expected: bool,
     } optional {
-        /// The name. The harness has none.
+        /// The name. The harness has none, but each of its errors is named `harness: CAUSE`.
         name: Option<String>,
         /// Why it did not pass.
         message: String,
+        /// The line of the test's file in which it failed.
+        line: Option<usize>,
     }
 
     /// Some lines of a source file.
@@ -607,6 +609,7 @@ impl From<Subtests> for SubtestsForm {
             as_expected: subtest.as_expected,
             name: subtest.name,
             message: subtest.message,
+            line: subtest.line,
         };
         Self {
             results: subtests.results.into_iter().map(form).collect(),
@@ -622,6 +625,7 @@ impl From<SubtestsForm> for Subtests {
             name: form.name,
             status: SubtestStatus::named(&form.status).unwrap_or(SubtestStatus::Fail),
             message: form.message,
+            line: form.line,
             as_expected: form.as_expected,
         };
         Self {

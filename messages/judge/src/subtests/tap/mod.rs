@@ -142,7 +142,7 @@ impl TapReader {
         };
         if let Err((status, why)) = read {
             let why = format!("{why} (line {} of the output)", self.line);
-            records.error = Some(why.clone());
+            records.add_error(why.clone());
             records.harness = Some((status, why));
         }
     }

@@ -1,5 +1,8 @@
 //! The Web Platform Tests: which files run and how, their subtests in lists and reports, and their scores.
 
+mod runtimes;
+mod server;
+
 use std::fs;
 
 use serde_json::json;
@@ -90,7 +93,7 @@ fn fetch_and_import_scripts_read_the_checkout() {
     says(
         &tree.subcommand(&["url/a.any.js", "-v"]),
         0,
-        &["cannot read the files"],
+        &["has no function `read`"],
     );
     let host = "extends = 'builtin'\n[wpt]\nscopes = ['worker']\n\
                 functions = '{read: (path) => Array.from(unescape(encodeURIComponent(read(path))), (c) => c.charCodeAt(0))}'";
@@ -117,7 +120,7 @@ fn a_list_knows_subtests_and_is_kept_up_to_date() {
     says(
         &tree.subcommand(&[]),
         1,
-        &[r#""bad" is FAIL: expected 2 but got 1"#, "harness is EMPTY"],
+        &["FAIL \"bad\"\n    expected 2 but got 1", "EMPTY harness"],
     );
     record();
     let empty = "wpt/url/empty.any :: harness EMPTY";
@@ -132,19 +135,11 @@ fn a_list_knows_subtests_and_is_kept_up_to_date() {
         "wpt/url/a.any.js",
         HALF.replace("{}", "assert_equals(3, 4)"),
     );
-    says(&tree.subcommand(&KNOWN), 1, &[r#""good" is FAIL"#]);
+    says(&tree.subcommand(&KNOWN), 1, &[r#"FAIL "good""#]);
     tree.file("wpt/url/a.any.js", HALF.replace('2', "1"));
-    says(
-        &tree.subcommand(&KNOWN),
-        1,
-        &[r#""bad" passes, but is listed"#],
-    );
+    says(&tree.subcommand(&KNOWN), 1, &[r#"XPASS "bad""#]);
     tree.file("wpt/url/a.any.js", HALF.replace("bad", "other"));
-    says(
-        &tree.subcommand(&KNOWN),
-        1,
-        &[r#""bad" is listed, but missing"#],
-    );
+    says(&tree.subcommand(&KNOWN), 1, &[r#"MISSING "bad""#]);
 
     tree.subcommand(&[&KNOWN[..], &["--write-expectations", "known.txt"]].concat());
     assert_eq!(entries(), [r#"wpt/url/a.any :: "other" FAIL"#, empty]);
@@ -162,15 +157,11 @@ fn a_known_error_excuses_no_earlier_one_and_erases_no_line() {
     tree.subcommand(&update);
     assert_eq!(
         text(&tree, "known.txt"),
-        "wpt/url/a.any :: \"c\" FAIL MISSING  # bug 1\nwpt/url/a.any :: \"b\" PASS\nwpt/url/a.any :: harness ERROR\n"
+        "wpt/url/a.any :: \"c\" FAIL MISSING  # bug 1\nwpt/url/a.any :: \"b\" PASS\nwpt/url/a.any :: \"harness: N\" ERROR\n"
     );
     says(&tree.subcommand(&KNOWN), 0, &[]);
     tree.file("wpt/url/a.any.js", test(1));
-    says(
-        &tree.subcommand(&KNOWN),
-        1,
-        &[r#""b" is listed, but missing"#],
-    );
+    says(&tree.subcommand(&KNOWN), 1, &[r#"MISSING "b""#]);
 
     // Once an update has seen that the file reaches a subtest again, that one may not vanish.
     tree.subcommand(&update);
@@ -187,9 +178,12 @@ fn a_known_crash_excuses_no_error_before_it_unless_the_file_allows_errors() {
     let crashes = "code=$?; [ $code = 86 ] && kill -SEGV $$; exit $code";
     let script = format!("#!/bin/sh\n{} shell \"$@\"\n{crashes}\n", runner_path());
     tree.program("myjs", script);
-    tree.file("known.txt", "wpt/url/a.any CRASH");
+    tree.file(
+        "known.txt",
+        "wpt/url/a.any CRASH\nwpt/url/a.any :: \"z\" TIMEOUT\n",
+    );
     let args = [&KNOWN[..], &["--shell", "./myjs", "--stacks", "0"]].concat();
-    says(&tree.subcommand(&args), 1, &["harness is ERROR: new"]);
+    says(&tree.subcommand(&args), 1, &["ERROR harness\n    new"]);
 
     // Once the error is gone, an update leaves nothing that would excuse the next one.
     let update = [&args[..], &["--write-expectations", "known.txt"]].concat();
@@ -201,6 +195,21 @@ fn a_known_crash_excuses_no_error_before_it_unless_the_file_allows_errors() {
     let allowing = format!("setup({{ allow_uncaught_exception: true }}); {test}");
     tree.file("wpt/url/a.any.js", allowing);
     says(&tree.subcommand(&args), 0, &["1 known failure"]);
+}
+
+#[test]
+fn a_known_harness_error_hides_no_other() {
+    let test = |error: &str| format!("test(() => {{}}, 'a'); throw {error};");
+    let tree = project(&[("url/a.any.js", &test("new TypeError('old at 0x1f')"))]);
+    tree.subcommand(&["--write-expectations", "known.txt"]);
+    tree.file("wpt/url/a.any.js", test("new TypeError('old at 0x2e')"));
+    says(&tree.subcommand(&KNOWN), 0, &[]);
+    tree.file("wpt/url/a.any.js", test("new RangeError('new')"));
+    says(&tree.subcommand(&KNOWN), 1, &["RangeError: new"]);
+
+    tree.subcommand(&[&KNOWN[..], &["--write-expectations", "known.txt"]].concat());
+    assert!(!text(&tree, "known.txt").contains("TypeError"));
+    says(&tree.subcommand(&KNOWN), 0, &[]);
 }
 
 #[test]
@@ -246,7 +255,7 @@ fn a_pattern_excuses_subtests_but_a_line_for_the_whole_file_does_not() {
             1,
             "listed, but missing",
         ),
-        ("wpt/url/a.any FAIL", 1, r#""bad" is FAIL"#),
+        ("wpt/url/a.any FAIL", 1, r#"FAIL "bad""#),
         ("wpt/url/a.any :: bad", 5, "known.txt:1:18"),
     ] {
         tree.file("known.txt", list);
@@ -282,7 +291,7 @@ fn a_test_cannot_forge_or_bury_results() {
     says(
         &tree.subcommand(&["--timeout=120"]),
         1,
-        &[r#""bad" is FAIL"#, "1 subtest: 1 failed"],
+        &[r#"FAIL "bad""#, "1 subtest: 1 failed"],
     );
 }
 
@@ -300,8 +309,10 @@ fn a_missing_script_is_named_with_its_place() {
 }
 
 #[test]
-fn subtests_before_a_timeout_are_kept() {
-    let test = format!("{HALF} promise_test(() => new Promise(() => {{}}), 'never');");
+fn a_known_timeout_hides_no_subtest_that_begins_to_hang() {
+    let test = format!(
+        "{HALF} promise_test(async () => {{}}, 'first'); promise_test(() => new Promise(() => {{}}), 'never'); promise_test(() => {{}}, 'last');"
+    );
     let tree = project(&[("url/a.any.js", &test)]);
     let words = [
         "--timeout=3",
@@ -313,12 +324,15 @@ fn subtests_before_a_timeout_are_kept() {
     says(&tree.subcommand(&words), 1, &["1 timed out"]);
     let result = &json(&tree.path("report.json"))["results"][0];
     assert_eq!(result["status"], "TIMEOUT");
-    assert_eq!(result["subtests"][1]["status"], "FAIL");
-    says(
-        &tree.subcommand(&[&KNOWN[..], &["--timeout=3"]].concat()),
-        0,
-        &[],
+    let statuses = [0, 1, 2, 3, 4].map(|index| result["subtests"][index]["status"].clone());
+    assert_eq!(statuses, ["PASS", "FAIL", "PASS", "TIMEOUT", "NOTRUN"]);
+    let again = [&KNOWN[..], &["--timeout=3"]].concat();
+    says(&tree.subcommand(&again), 0, &[]);
+    tree.file(
+        "wpt/url/a.any.js",
+        test.replace("async () => {}", "() => new Promise(() => {})"),
     );
+    says(&tree.subcommand(&again), 1, &[r#"TIMEOUT "first""#]);
 }
 
 #[test]
@@ -389,7 +403,7 @@ fn a_baseline_excuses_only_the_same_subtests() {
     build(&tree, "now", "var sum = 2 + 2;");
     says(&tree.subcommand(&words), 0, &[]);
     build(&tree, "now", "var sum = 5;");
-    says(&tree.subcommand(&words), 1, &[r#""sum" is FAIL"#]);
+    says(&tree.subcommand(&words), 1, &[r#"FAIL "sum""#]);
 }
 
 #[test]
@@ -421,26 +435,77 @@ fn bisect_finds_the_commit_of_a_subtest_in_a_file_with_a_known_failure() {
     says(
         &tree.subcommand(&words),
         0,
-        &[r#""small" is FAIL"#, "    Commit 3\n"],
+        &[r#""small""#, "    Commit 3\n"],
     );
 }
 
 #[test]
-fn the_score_counts_subtests_whatever_the_list_says() {
+fn the_score_is_the_mean_over_the_files_for_any_scope() {
+    let variants = "// META: variant=?a\n// META: variant=?b\n// META: variant=?wpt_flags=h2\n\
+                    test(() => assert_equals(location.search, '?a'), 'variant');";
+    let many = "for (let i = 0; i < 100; i++) test(() => {}, 'number ' + i);";
     let tree = project(&[
         ("url/a.any.js", HALF),
+        ("url/many.any.js", many),
+        ("url/skipped.any.js", "fetch('echo.py')"),
+        ("url/variants.any.js", variants),
         ("url/page.html", ""),
+        ("url/b.window.js", ""),
         ("dom/a.any.js", "test(() => {}, 'good'); throw 1;"),
-        ("dom/b.window.js", ""),
     ]);
     tree.file("known.txt", r#"wpt/url/a.any :: "bad" FAIL"#);
     let files = ["--conformance", "score.json", "--conformance", "score.svg"];
-    tree.subcommand(&[&KNOWN[..], &files].concat());
-    let areas = &json(&tree.path("score.json"))["areas"];
-    let score = |area: &str| ["passed", "tests"].map(|key| areas[area][key].clone());
-    assert_eq!(score("url"), [1, 2], "{areas}");
-    assert_eq!(score("dom"), [1, 3], "{areas}");
-    assert!(text(&tree, "score.svg").contains("WPT"));
+    says(
+        &tree.subcommand(&[&KNOWN[..], &files].concat()),
+        1,
+        &[".window.js"],
+    );
+    let scores = json(&tree.path("score.json"));
+    let url = json!({"passed": 1, "skipped": 1, "tests": 4, "points": 2.0});
+    assert_eq!(scores["areas"]["url"], url);
+    assert_eq!(scores["areas"]["dom"]["points"], 0.5);
+    assert_eq!(scores["other_scopes"][".window.js"]["skipped"], 1);
+    assert!(text(&tree, "score.svg").contains(">50.0 %<"));
+}
+
+#[test]
+fn the_score_page_names_its_date_its_engine_and_its_revision() {
+    let tree = project(&[("url/a.any.js", HALF)]);
+    tree.file(
+        "runner.toml",
+        "wpt = '.'\nno-network = true\nhost = 'builtin'\nshell = './myjs'",
+    );
+    tree.file("resources/testharness.js", support::wpt::HARNESS);
+    let version = "[ \"$1\" = --version ] && echo 'myjs <1.2>' && exit";
+    tree.program(
+        "myjs",
+        format!(
+            "#!/bin/sh\n{version}\nexec {} shell \"$@\"\n",
+            runner_path()
+        ),
+    );
+    let commit = "0123456789".repeat(4);
+    tree.file(".git/HEAD", &commit);
+    tree.subcommand(&["--conformance", "score.html"]);
+    tree.subcommand(&["runs", "replay", "--conformance", "replayed.html"]);
+    for page in ["score.html", "replayed.html"] {
+        let page = text(&tree, page);
+        for part in ["Date: 2", "myjs &lt;1.2&gt;", &commit, "0 of 1"] {
+            assert!(page.contains(part), "{part}: {page}");
+        }
+    }
+}
+
+#[test]
+fn causes_are_grouped_by_message() {
+    let tree = project(&[]);
+    for name in 'a'..='l' {
+        tree.file(
+            &format!("wpt/url/{name}.any.js"),
+            format!("test(() => Gone, 'name of {name}');"),
+        );
+    }
+    says(&tree.subcommand(&[]), 1, &["12  Gone is not defined"]);
 }
 
 #[test]
@@ -476,38 +541,32 @@ fn node_reports_errors_outside_of_subtests() {
         &tree.subcommand(&["--shell", "node"]),
         1,
         &[
-            "harness is ERROR: lost",
-            "harness is ERROR: late",
+            "ERROR harness\n    lost",
+            "ERROR harness\n    late",
             "3 tests: 1 passed, 2 failed",
         ],
     );
 }
 
 #[test]
-#[ignore = "needs node, python3"]
-fn the_server_of_the_checkout_serves_handlers_and_templates() {
-    let server = "import http.server, json, sys, threading
-class Handler(http.server.BaseHTTPRequestHandler):
-    def do_GET(self):
-        self.send_response(200)
-        self.end_headers()
-        self.wfile.write(f'var served = {self.path!r};'.encode())
-def main():
-    ports = json.load(open(sys.argv[-1]))['ports']
-    for port in ports['http'] + ports['https']:
-        threading.Thread(target=http.server.HTTPServer(('127.0.0.1', port), Handler).serve_forever).start()
-";
-    let test = "// META: script=a.sub.js\ntest(() => assert_equals(served, '/fetch/a.sub.js'), 'template');
-        promise_test(async () => assert_equals(await (await fetch('b.py')).text(), `var served = '/fetch/b.py';`), 'handler');";
-    let tree = project(&[
-        ("tools/serve/serve.py", server),
-        ("fetch/a.any.js", test),
-        ("fetch/a.sub.js", "{{host}}"),
-    ]);
-    says(
-        &tree.subcommand(&["--shell", "node"]),
-        0,
-        &["2 subtests: 2 passed"],
-    );
-    assert!(!tree.path("wpt/tools/serve/__pycache__").exists());
+#[ignore = "needs node"]
+fn each_subtest_has_a_row_and_the_first_has_its_source_line() {
+    let test = "test(() => {}, 'good');\ntest(() => assert_equals(1, 2), 'first');\n\
+                test(() => { throw new Error('two\\nlines'); }, 'second');\n";
+    let tree = project(&[("url/a.any.js", test)]);
+    let block = r#"
+  FAIL "first"
+    expected 2 but got 1
+
+  wpt/url/a.any.js:2
+  1 | test(() => {}, 'good');
+  2 | test(() => assert_equals(1, 2), 'first');
+    | ^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^^
+  3 | test(() => { throw new Error('two\nlines'); }, 'second');
+
+  FAIL "second"
+    two
+    lines
+"#;
+    says(&tree.subcommand(&["--shell", "node"]), 1, &[block]);
 }

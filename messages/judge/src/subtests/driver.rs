@@ -1,0 +1,82 @@
+//! Finds out what a runtime lacks from the output of a one-line test that ran through the driver of WPT.
+
+use flotilla_messages::untrusted::{LONG, untrusted_lines};
+use flotilla_messages::{Exit, Output, Subtest, SubtestStatus};
+use memchr::memmem;
+
+use super::records::{BEGIN, Records};
+
+/// Why no test of WPT can pass on a runtime, with what to add to its host.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DriverError {
+    /// The records went to the wrong stream.
+    #[error(
+        "printing goes to standard error\nhelp: in [wpt] of the host file, add a function that prints a line to standard output: \
+         functions = '{{ write: (line) => ... }}'"
+    )]
+    PrintsOnStderr,
+    /// The runtime exited with 0 or hung, and no record arrived.
+    #[error(
+        "nothing was printed with print() or console.log()\nhelp: in [wpt] of the host file, check `args`, or add a function that prints \
+         a line at once: functions = '{{ write: (line) => ... }}'"
+    )]
+    PrintsNothing,
+    /// The harness never completed.
+    #[error(
+        "promise jobs or the timers of setTimeout never run\nhelp: in [wpt] of the host file, add functions that run the event loop, end \
+         the process, and read a file as a Uint8Array: functions = '{{ loop: () => ..., exit: (code) => ..., read: (path) => ... }}'"
+    )]
+    NoEventLoop,
+    /// The harness completed, and the process stayed.
+    #[error(
+        "the runtime does not exit after the test\nhelp: in [wpt] of the host file, add a function that ends the process: \
+         functions = '{{ exit: (code) => ... }}'"
+    )]
+    DoesNotExit,
+    /// The runtime failed, with what it printed on standard error.
+    #[error("the runtime ended with {0}\n{1}")]
+    Exit(Exit, String),
+    /// The harness or the test failed with this message.
+    #[error("a test of one line fails: {0}")]
+    Fails(String),
+}
+
+/// Checks the output of the smoke test. Returns why tests that fetch files are skipped, if they are.
+///
+/// # Errors
+/// The test has not passed.
+pub fn check_driver(output: &Output) -> Result<Option<String>, DriverError> {
+    let mut records = Records::default();
+    records.read(output.stdout.parts().0);
+    let stderr = output.stderr.parts().0;
+    if memmem::find(stderr, BEGIN).is_some() {
+        return Err(DriverError::PrintsOnStderr);
+    }
+    if !output.timed_out && !output.exit.success() {
+        let mut printed = stderr.trim_ascii();
+        // Some shells report errors on standard output.
+        if printed.is_empty() && records.mark.is_empty() {
+            printed = output.stdout.parts().0.trim_ascii();
+        }
+        return Err(DriverError::Exit(
+            output.exit,
+            untrusted_lines(printed, LONG),
+        ));
+    }
+    if records.mark.is_empty() {
+        return Err(DriverError::PrintsNothing);
+    }
+    if records.is_damaged {
+        return Err(DriverError::Fails("its output is damaged".into()));
+    }
+    let mut results = records.errors.iter().chain(&records.subtests);
+    let failure = results.find(|result| result.status.is_failure());
+    match (&records.harness, failure) {
+        (Some((SubtestStatus::Error, message)), _) | (_, Some(Subtest { message, .. })) => {
+            Err(DriverError::Fails(untrusted_lines(message, LONG)))
+        }
+        (None, _) if records.skipped.is_none() => Err(DriverError::NoEventLoop),
+        _ if output.timed_out => Err(DriverError::DoesNotExit),
+        _ => Ok(records.skipped),
+    }
+}

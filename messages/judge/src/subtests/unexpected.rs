@@ -1,0 +1,91 @@
+//! The unexpected results of a file with subtests, as reports list them.
+
+use std::fmt;
+
+use flotilla_messages::subtests::{HARNESS_WORD, MISSING_WORD};
+use flotilla_messages::untrusted::{SHORT, untrusted_text};
+use flotilla_messages::{SubtestStatus, Subtests};
+
+/// An unexpected result, or a listed subtest that is missing. Formats as one line: `"a name" is FAIL: a message`.
+#[derive(Debug)]
+pub struct UnexpectedSubtest<'a> {
+    /// The name as lists have it, or the word for the harness.
+    pub label: String,
+    /// `None` if the subtest is missing.
+    pub status: Option<SubtestStatus>,
+    /// What went wrong, as the test has printed it; may be empty.
+    pub message: &'a str,
+    /// The line of the test's file, if it is known.
+    pub line: Option<usize>,
+}
+
+impl UnexpectedSubtest<'_> {
+    /// Returns the word for its result, such as `FAIL`.
+    pub fn verdict(&self) -> &'static str {
+        match self.status {
+            Some(SubtestStatus::Pass) => "XPASS",
+            Some(status) => status.as_str(),
+            None => MISSING_WORD,
+        }
+    }
+
+    /// Returns what went wrong, without the name of the subtest.
+    pub fn summary(&self) -> String {
+        match self.status {
+            None | Some(SubtestStatus::Pass) => format!("a subtest {}", self.message),
+            Some(status) if self.message.is_empty() => format!("a subtest is {status}"),
+            Some(_) => self.message.into(),
+        }
+    }
+}
+
+impl fmt::Display for UnexpectedSubtest<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let label = untrusted_text(&self.label, SHORT);
+        let message = untrusted_text(self.message, SHORT);
+        match self.status {
+            None | Some(SubtestStatus::Pass) => write!(f, "{label} {message}"),
+            Some(status) if message.is_empty() => write!(f, "{label} is {status}"),
+            Some(status) => write!(f, "{label} is {status}: {message}"),
+        }
+    }
+}
+
+/// Returns the unexpected results of a file. Failures come first, and among them those of the harness, since they may explain
+/// the others.
+pub fn unexpected_subtests(subtests: &Subtests) -> Vec<UnexpectedSubtest<'_>> {
+    let mut results = Vec::from_iter(subtests.unexpected());
+    results.sort_by_key(|result| (!result.status.is_failure(), !result.is_of_harness()));
+    let mut all = Vec::new();
+    for result in results {
+        all.push(UnexpectedSubtest {
+            label: match result.status {
+                SubtestStatus::Error => HARNESS_WORD.into(),
+                _ => result.label(),
+            },
+            status: Some(result.status),
+            message: match result.status {
+                SubtestStatus::Pass => "passes, but is listed as a failure",
+                _ => without_wrapping(&result.message),
+            },
+            line: result.line,
+        });
+    }
+    for label in &subtests.missing {
+        all.push(UnexpectedSubtest {
+            label: label.clone(),
+            status: None,
+            message: "is listed, but missing",
+            line: None,
+        });
+    }
+    all
+}
+
+/// Returns the error that a message of testharness.js is about, if a promise was rejected with one.
+fn without_wrapping(message: &str) -> &str {
+    let error = message.strip_prefix("promise_test: Unhandled rejection with value: object \"");
+    error
+        .and_then(|error| error.strip_suffix('"'))
+        .unwrap_or(message)
+}

@@ -1,0 +1,154 @@
+//! What a test needs besides the files of the checkout.
+//!
+//! Only its name, its variant, its metadata and its own source can make it need something, and so be skipped for the lack of it.
+//! Scripts that many tests share mention much that most of these never use.
+
+use std::sync::LazyLock;
+
+use regex::bytes::Regex;
+
+/// The directories whose tests look at real responses, whatever files they ask for.
+const ABOUT_NETWORK: [&str; 5] = ["cors/", "eventsource/", "fetch/", WEBSOCKETS, "xhr/"];
+/// The directory of the tests that need a server for WebSockets.
+pub const WEBSOCKETS: &str = "websockets/";
+/// The variant in which a test of WebSockets uses TLS.
+pub const SECURE_VARIANT: &str = "wss";
+
+/// What a test needs. A later one includes the earlier ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Need {
+    /// Nothing but files.
+    Files,
+    /// The server, for its handlers in Python or its templates.
+    Server,
+    /// The server with TLS.
+    Tls,
+    /// The server with HTTP/2.
+    Http2,
+    /// Subdomains of the server's host.
+    Subdomains,
+}
+
+/// The signs of each need in a source. That of [`Need::Files`] applies only to tests about the network.
+static SIGNS: LazyLock<[(Need, Regex); 4]> = LazyLock::new(|| {
+    let signs = [
+        (
+            Need::Subdomains,
+            r"\{\{(?:domains|hosts)\[|\b(?:OTHER_HOST|(?:UN)?AUTHENTICATED_ORIGIN)\b",
+        ),
+        (
+            Need::Tls,
+            r"\{\{ports\[(?:https|wss)\]|\bHTTPS_(?:[A-Z_]*ORIGIN|PORT)",
+        ),
+        (Need::Server, r#"\w\.py["'`?]|[?&]pipe="#),
+        (
+            Need::Files,
+            r"\b(?:fetch|XMLHttpRequest|WebSocket|EventSource)\(",
+        ),
+    ];
+    #[expect(
+        clippy::expect_used,
+        reason = "the patterns are constant, and a test compiles them"
+    )]
+    signs.map(|(need, pattern)| (need, Regex::new(pattern).expect("a valid pattern")))
+});
+
+/// Mentions of a host that no test expects to resolve.
+#[expect(
+    clippy::expect_used,
+    reason = "the pattern is constant, and a test compiles it"
+)]
+static NEVER_RESOLVED: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"blob:https?://\{\{|domains\[nonexistent").expect("a valid pattern")
+});
+
+/// Whether the server fills in the templates of the script with this URL.
+pub fn is_template(url: &str) -> bool {
+    url.contains(".sub.") || url.contains("pipe=sub")
+}
+
+/// Whether a test has a flag such as `https` in its file's name or its variant, as in WPT's `tools/manifest/item.py`.
+pub fn has_flag(file: &str, variant: &str, flag: &str) -> bool {
+    let name = file.rsplit('/').next().unwrap_or(file);
+    let mut flags = parameters(variant).filter_map(|pair| pair.strip_prefix("wpt_flags="));
+    name.split('.').skip(1).any(|own| own == flag) || flags.any(|own| own == flag)
+}
+
+/// Returns the parameters of a variant such as `?a&b=c`.
+pub fn parameters(variant: &str) -> impl Iterator<Item = &str> {
+    variant.split(['?', '&'])
+}
+
+/// Returns what a test needs because of the name of its file, which is below the checkout, and its variant.
+pub fn of_name(file: &str, variant: &str) -> Need {
+    if has_flag(file, variant, "www") {
+        Need::Subdomains
+    } else if has_flag(file, variant, "h2") {
+        Need::Http2
+    } else if parameters(variant).any(|word| word == SECURE_VARIANT) {
+        Need::Tls
+    } else {
+        Need::Files
+    }
+}
+
+/// Returns the greatest need that a source mentions. `file` is that of the test.
+pub fn of_source(file: &str, source: &[u8]) -> Need {
+    let is_about_network = ABOUT_NETWORK.iter().any(|dir| file.starts_with(dir));
+    let source = NEVER_RESOLVED.replace_all(source, b"");
+    match SIGNS.iter().find(|(_, sign)| sign.is_match(&source)) {
+        Some((Need::Files, _)) if is_about_network => Need::Server,
+        Some((need, _)) => *need,
+        None => Need::Files,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_greatest_need_of_a_source_counts() {
+        for (test, source, expected) in [
+            (
+                "url/a.any.js",
+                "fetch('data.json') // made by make.py",
+                Need::Files,
+            ),
+            ("fetch/a.any.js", "new Headers()", Need::Files),
+            (
+                "fetch/a.any.js",
+                "'blob:http://{{domains[www]}}'",
+                Need::Files,
+            ),
+            ("fetch/a.any.js", "fetch('top.txt')", Need::Server),
+            ("url/a.any.js", "fetch('echo.py?x')", Need::Server),
+            (
+                "url/a.any.js",
+                "fetch(info.HTTPS_REMOTE_ORIGIN + 'echo.py')",
+                Need::Tls,
+            ),
+            (
+                "url/a.any.js",
+                "'{{domains[www]}}:{{ports[https][0]}}'",
+                Need::Subdomains,
+            ),
+        ] {
+            assert_eq!(of_source(test, source.as_bytes()), expected, "{source}");
+        }
+    }
+
+    #[test]
+    fn flags_come_from_the_name_and_the_variant() {
+        for (file, variant, expected) in [
+            ("a.h2.b/h2.any.js", "?default", Need::Files),
+            ("a.any.js", "?include=wss", Need::Files),
+            ("a.any.js", "?1-10&wss", Need::Tls),
+            ("a.any.js", "?wpt_flags=h2", Need::Http2),
+            ("a.h2.any.js", "", Need::Http2),
+            ("a.www.any.js", "", Need::Subdomains),
+        ] {
+            assert_eq!(of_name(file, variant), expected, "{file}{variant}");
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! Runtimes that lack something: what `init`, `host check` and a run say about them.
+
+use std::fs;
+
+use support::runs::text;
+use support::wpt::project;
+use support::{Fixture, says};
+
+use super::build;
+
+/// Returns a project whose runtime runs `first` before each file, with these functions in its host.
+fn runtime(first: &str, functions: &str) -> Fixture {
+    let tree = project(&[("url/a.any.js", "test(() => {}, 'good');")]);
+    let settings =
+        "wpt = 'wpt'\nshell = './myrt'\nhost = 'host.toml'\nno-network = true\nlist-timeout = 10";
+    tree.file("runner.toml", settings);
+    build(&tree, "myrt", first);
+    let host = format!("extends = 'builtin'\n[wpt]\nfunctions = '{functions}'");
+    tree.file("host.toml", host);
+    tree
+}
+
+#[test]
+fn a_runtime_that_cannot_pass_one_line_is_neither_scored_nor_recorded() {
+    for (first, functions, words) in [
+        ("print = () => {};", "{}", "write: (line)"),
+        ("setTimeout = () => {};", "{}", "loop: ()"),
+        ("", "{ read }", "does not return the bytes"),
+        ("", "{ read: missing }", "missing is not defined"),
+    ] {
+        let tree = runtime(first, functions);
+        says(
+            &tree.subcommand(&["host", "check"]),
+            1,
+            &["no   WPT", words],
+        );
+        let outputs = [
+            "--write-expectations",
+            "known.txt",
+            "--conformance",
+            "score.md",
+        ];
+        says(&tree.subcommand(&outputs), 5, &[words]);
+        assert!(!tree.path("known.txt").exists(), "{words}");
+        assert!(!text(&tree, "score.md").contains('%'), "{words}");
+    }
+}
+
+#[test]
+fn the_check_reports_output_on_standard_error() {
+    let tree = runtime("", "{}");
+    tree.program(
+        "myrt",
+        format!(
+            "#!/bin/sh\nexec {} shell \"$@\" >&2\n",
+            support::runner_path()
+        ),
+    );
+    says(
+        &tree.subcommand(&[]),
+        5,
+        &["printing goes to standard error"],
+    );
+}
+
+#[test]
+fn the_host_may_run_the_event_loop() {
+    let first = "var due = []; setTimeout = (f, ms) => { if (!ms) due.push(f); };";
+    let functions = "{ async loop() { for (;;) { await 0; due.shift()?.(); } } }";
+    says(&runtime(first, functions).subcommand(&[]), 0, &["1 passed"]);
+}
+
+#[test]
+fn an_error_in_a_timer_is_noticed_on_a_runtime_that_would_ignore_it() {
+    let first = "setTimeout = ((real) => (f, ms) => real(() => { try { f(); } catch {} }, ms))(setTimeout);";
+    let tree = runtime(first, "{}");
+    let test = "setTimeout(() => { throw 'late'; }, 0); promise_test(() => new Promise((end) => setTimeout(end, 0)), 'good');";
+    tree.file("wpt/url/a.any.js", test);
+    says(&tree.subcommand(&[]), 1, &["ERROR harness\n    late"]);
+}
+
+#[test]
+fn a_runtime_without_read_and_exit_skips_what_fetches() {
+    let tree = runtime("delete globalThis.quit;", "{}");
+    let fetching = "promise_test(async () => (await fetch('a.json')).json(), 'json');";
+    tree.file("wpt/url/b.any.js", fetching);
+    says(&tree.subcommand(&[]), 0, &["1 passed, 1 skipped"]);
+    says(
+        &tree.subcommand(&["host", "check"]),
+        0,
+        &["yes  WPT", "read: (path)"],
+    );
+}
+
+#[test]
+fn init_says_what_the_runtime_lacks() {
+    let tree = runtime("setTimeout = () => {};", "{}");
+    for file in ["runner.toml", "host.toml"] {
+        fs::remove_file(tree.path(file)).unwrap();
+    }
+    let ran = tree.subcommand(&["init", "--shell", "./myrt"]);
+    says(
+        &ran,
+        0,
+        &["setTimeout", "edit host.toml, then: runner host check"],
+    );
+}
+
+#[test]
+#[ignore = "needs node"]
+fn no_record_is_lost_at_the_exit_of_node_without_a_function_to_write() {
+    let tree = runtime("", "{}");
+    let many = "for (let i = 0; i < 4000; i++) test(() => {}, 'x'.repeat(200) + i);";
+    tree.file("wpt/url/a.any.js", many);
+    says(
+        &tree.subcommand(&["--shell", "node"]),
+        0,
+        &["4000 subtests: 4000 passed"],
+    );
+}
+
+#[test]
+fn the_list_of_another_runner_is_rejected_with_the_way_out() {
+    let tree = runtime("", "{}");
+    tree.file(
+        "url.json",
+        r#"{"a.any.js": {"fail": {"expected": ["good"]}}}"#,
+    );
+    says(
+        &tree.subcommand(&["--expectations", "url.json"]),
+        5,
+        &["--write-expectations"],
+    );
+}
