@@ -105,7 +105,7 @@ pub enum CustomKind {
     List {
         /// The command and its arguments.
         list: Template,
-        /// True if it prints [records](super::records) instead of names.
+        /// True if it prints records instead of names.
         records: bool,
     },
 }
