@@ -125,16 +125,15 @@ impl SchedulerCore {
 
     /// Looks at an audit after a new result has come.
     pub(super) fn continue_audit(&mut self, index: Index, effects: &mut Vec<Effect>) {
-        let Some(Confirmation { ballot, class, .. }) = self.confirmations.open.get(&index) else {
+        let Some(audit) = self.confirmations.open.get(&index) else {
             return;
         };
-        let class = *class;
+        let (ballot, class) = (&audit.ballot, audit.class);
         // One other peer may be the wrong one itself, so its word counts only when no further machine has come.
         let first = ballot.results.first().map(|result| &result.place);
         let is_independent =
             |result: &Attempt| result.place == Place::Local || Some(&result.place) != first;
-        if let Some(&place) = ballot.places(class).first() {
-            let place = place.clone();
+        if let Some(place) = self.reproduced_on(index, audit).cloned() {
             self.close_confirmation(index);
             self.rest_on(&place, index, class);
         } else if ballot.results.len() >= MAX_ATTEMPTS && ballot.results.iter().any(is_independent)
@@ -143,6 +142,28 @@ impl SchedulerCore {
         } else {
             self.queue_confirmation(index);
         }
+    }
+
+    /// Returns a machine that has reproduced the verdict of an audit convincingly.
+    ///
+    /// A peer that has gone bad since it earned its trust would reproduce every false failure. So a failure needs a second peer
+    /// if there is one, unless the first has also passed the test, which shows that it is flaky.
+    fn reproduced_on<'a>(&self, index: Index, audit: &'a Confirmation) -> Option<&'a Place> {
+        let agreeing = audit.ballot.places(audit.class);
+        let place = *agreeing.last()?;
+        let is_convincing = audit.class == Class::Expected
+            || *place == Place::Local
+            || agreeing.len() > 1
+            || audit.ballot.has(place, Class::Expected);
+        let is_other_auditor = |(id, executor): (_, &Executor)| match &executor.place {
+            Place::Peer(peer) if executor.place != *place => {
+                self.can_run(id, executor, index) && self.trust.may_audit(peer, &audit.peer)
+            }
+            _ => false,
+        };
+        let is_only_auditor = !self.executors.iter().any(is_other_auditor);
+        let is_contradicted = audit.ballot.common_class().is_none();
+        (is_convincing || (is_only_auditor && !is_contradicted)).then_some(place)
     }
 
     /// Handles a verdict that was not reproduced. Of a peer that is not discredited yet, it may be that of a flaky test.

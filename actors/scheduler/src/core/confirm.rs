@@ -27,6 +27,8 @@ pub(super) const MAX_PROLONGATION: Duration = Duration::from_secs(2);
 const MAX_ROUNDS: usize = 2;
 /// An executor looks at this many waiting confirmations, so that a long queue for another one costs little.
 const MAX_SCANNED: usize = 128;
+/// With this many waiting confirmations, this machine cannot keep up, and peers help with the samples of unexpected results.
+const MAX_BACKLOG: usize = 16;
 
 /// Why a test runs on another machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,7 +83,7 @@ impl Confirmation {
             && match self.purpose {
                 Purpose::Confirm(confirmer) => confirmer == Confirmer::AnyReliable && results == 1,
                 Purpose::TryBaseline => false,
-                Purpose::Audit => results == 0,
+                Purpose::Audit => self.class == Class::Expected && results == 0,
             }
     }
 
@@ -206,7 +208,10 @@ impl SchedulerCore {
             {
                 Some(Confirmer::ThisMachine)
             }
-            Class::Unexpected => self.trust.sample_unexpected(peer),
+            Class::Unexpected => {
+                let is_behind = self.confirmations.waiting() >= MAX_BACKLOG;
+                self.trust.sample_unexpected(peer, is_behind)
+            }
             // The peer may lack what the test needs, and a skip would leave the run green.
             Class::Skipped if runs_locally => Some(Confirmer::ThisMachine),
             Class::Expected if runs_locally && self.excuses.recall(attempt) => {
@@ -298,7 +303,7 @@ impl SchedulerCore {
         }
     }
 
-    fn can_run(&self, id: ExecutorId, executor: &Executor, index: Index) -> bool {
+    pub(super) fn can_run(&self, id: ExecutorId, executor: &Executor, index: Index) -> bool {
         executor.credit > 0
             && executor.fits(self.table.constraint(index))
             && !self.was_unable_to(id, index)

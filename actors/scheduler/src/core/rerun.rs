@@ -285,10 +285,10 @@ impl RerunQueue {
 
     /// Returns the most reruns that would follow this attempt if it were unexpected and the first.
     pub(super) fn count_for(&self, attempt: &Attempt) -> u32 {
-        let count = self.policy.count.or(attempt.retries());
-        count
-            .filter(|_| self.at_first < self.policy.max_tests)
-            .unwrap_or_default()
+        if self.at_first >= self.policy.max_tests {
+            return 0;
+        }
+        self.policy.count.or(attempt.retries()).unwrap_or_default()
     }
 
     /// Decides whether a test gets another attempt. `own`: the test's own number of reruns. Call this once for each

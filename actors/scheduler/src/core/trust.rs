@@ -105,8 +105,7 @@ impl TrackRecord {
     /// and would take the whole queue.
     pub(super) fn is_in_doubt(&self) -> bool {
         let confirmed = self.confirmed_unexpected + self.confirmed_skips;
-        self.open_others >= FIRST_CONFIRMED
-            && (confirmed < FIRST_CONFIRMED || self.confirmed_passes == 0)
+        self.open_others >= FIRST_CONFIRMED && (confirmed < FIRST_CONFIRMED || !self.has_passed())
     }
 
     /// Whether all its unexpected results must be confirmed. True failures do not show that a machine can run tests, so it
@@ -143,8 +142,8 @@ impl Trust {
         self.peers.entry(peer.to_owned()).or_default()
     }
 
-    /// Whether `auditor` may reproduce the verdicts of `peer`. Nobody confirms an audit, so those of a discredited peer must not
-    /// go to a newcomer that may fail everything too.
+    /// Whether `auditor` may reproduce the verdicts of `peer`. Those of a discredited peer must not go to a newcomer, which may
+    /// fail everything too.
     pub(super) fn may_audit(&self, auditor: &str, peer: &str) -> bool {
         let is_discredited = self.get(peer).is_some_and(TrackRecord::is_discredited);
         let has_passed = self.get(auditor).is_some_and(TrackRecord::has_passed);
@@ -178,7 +177,9 @@ impl Trust {
     }
 
     /// Decides whether an unexpected result is confirmed. Call it once for each.
-    pub(super) fn sample_unexpected(&mut self, peer: &str) -> Option<Confirmer> {
+    ///
+    /// Peers that go bad together would confirm each other's failures, so this machine takes the samples unless it `is_behind`.
+    pub(super) fn sample_unexpected(&mut self, peer: &str, is_behind: bool) -> Option<Confirmer> {
         let confirms_all =
             self.policy == ConfirmFailures::All || self.confirmed_unexpected < AUTO_CONFIRMED;
         let record = self.of(peer);
@@ -186,7 +187,12 @@ impl Trust {
             return Some(Confirmer::ThisMachine);
         }
         record.seen_unexpected += 1;
-        let is_sample = record.seen_unexpected.is_multiple_of(UNEXPECTED_INTERVAL);
-        is_sample.then_some(Confirmer::AnyReliable)
+        if !record.seen_unexpected.is_multiple_of(UNEXPECTED_INTERVAL) {
+            None
+        } else if is_behind {
+            Some(Confirmer::AnyReliable)
+        } else {
+            Some(Confirmer::ThisMachine)
+        }
     }
 }

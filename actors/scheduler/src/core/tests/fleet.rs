@@ -14,8 +14,10 @@ use super::*;
 enum Defect {
     FailsEverything,
     PassesEverything,
-    /// It fails everything after this many tests.
+    /// Fails everything after this many tests.
     GoesBad(usize),
+    /// Fails everything from this millisecond on, like all machines that share a broken file server.
+    GoesBadAt(u64),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,6 +94,9 @@ impl History {
             is_over: false,
         };
         history.add_machines(dice, healthy);
+        if seed.is_multiple_of(4) {
+            history.break_together(dice.u64(2000..6000));
+        }
         history.handle(Input::Found(plain(0..history.tests.len() as u64)));
         history.handle(Input::AllFound);
         history.agenda.push(Reverse((100, 0, Happening::Tick)));
@@ -125,6 +130,15 @@ impl History {
             ][dice.usize(..3)];
             let joins = majority_at + dice.u64(1..2000);
             self.add_machine(joins, dice.usize(1..=4), Some(defect));
+        }
+    }
+
+    /// Makes all wrong machines go bad at the same time.
+    fn break_together(&mut self, millis: u64) {
+        for machine in &mut self.machines {
+            if machine.defect.is_some() {
+                machine.defect = Some(Defect::GoesBadAt(millis));
+            }
         }
     }
 
@@ -214,6 +228,7 @@ impl History {
                 Some(Defect::PassesEverything) => (true, 2),
                 Some(Defect::FailsEverything) => (false, 2),
                 Some(Defect::GoesBad(after)) if machine.started > after => (false, 2),
+                Some(Defect::GoesBadAt(time)) if self.millis >= time => (false, 2),
                 _ => (nature == Nature::Passes, millis),
             };
             let ends = Happening::Ends {
@@ -289,7 +304,8 @@ impl History {
         }
     }
 
-    /// Checks that each verdict of a discredited machine was reproduced by one that is still in the run.
+    /// Checks that each verdict of a discredited machine was reproduced by one that is still in the run, and that none of its
+    /// false failures stands.
     fn check_verdicts(&self, seed: u64) {
         for (&test, (place, passes)) in &self.verdicts {
             let is_out = |machine: &Machine| machine.is_out && machine.place == *place;
@@ -300,6 +316,11 @@ impl History {
             assert!(
                 !self.machines.iter().any(is_out) || agreeing.any(|machine| !machine.is_out),
                 "seed {seed}: the verdict of test {test} rests on {place} alone"
+            );
+            let is_false_failure = !passes && self.tests[test as usize].0 == Nature::Passes;
+            assert!(
+                !(is_false_failure && self.machines.iter().any(is_out)),
+                "seed {seed}: the false failure of test {test} on {place} stands"
             );
         }
     }
@@ -323,7 +344,9 @@ fn check_wrong_machines(seeds: impl Iterator<Item = u64> + Clone) {
                     // Results that come after a withdrawal are never looked at.
                     assert!(!counted && machine.wrong < 3 + machine.slots, "seed {seed}");
                 }
-                Some(Defect::GoesBad(_)) if machine.wrong_and_unexpected > 0 => {
+                Some(Defect::GoesBad(_) | Defect::GoesBadAt(_))
+                    if machine.wrong_and_unexpected > 0 =>
+                {
                     went_bad += 1;
                     missed += u64::from(machine.wrong_and_unexpected >= 50 && !is_caught);
                 }
@@ -344,8 +367,8 @@ fn check_wrong_machines(seeds: impl Iterator<Item = u64> + Clone) {
 
 #[test]
 fn wrong_machines_are_discredited_and_none_of_their_results_counts_unconfirmed() {
-    // In the last one, a machine that fails everything joins while the verdicts of another one are audited.
-    check_wrong_machines((0..100).chain([7373]));
+    // In the last two, the verdicts of one machine are audited while another one goes bad, or joins and fails everything.
+    check_wrong_machines((0..100).chain([615, 7373]));
 }
 
 #[test]
