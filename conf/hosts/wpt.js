@@ -180,6 +180,27 @@
       });
     };
   }
+
+  // A shared script may lead the test to a TLS port that it cannot use. That is not the runtime's fault, so the test is skipped.
+  function skipOnTls(owner, name) {
+    if (!owner || !owner[name]) return;
+    var tlsPort = new RegExp("(:|%3A)(" + plan.untrusted.ports.join("|") + ")(?!\\d)", "i");
+    function check(args) {
+      for (var i = 0; i < args.length; i++) {
+        if (args[i] && tlsPort.test(describe(args[i].url || args[i]))) skip(plan.untrusted.reason);
+      }
+      return args;
+    }
+    owner[name] = new Proxy(owner[name], {
+      apply: function (own, receiver, args) { return apply(own, receiver, check(args)); },
+      construct: function (own, args, target) { return Reflect.construct(own, check(args), target); },
+    });
+  }
+  if (plan.untrusted) {
+    ["fetch", "WebSocket", "EventSource"].forEach(function (name) { skipOnTls(scope, name); });
+    skipOnTls(scope.XMLHttpRequest && XMLHttpRequest.prototype, "open");
+  }
+
   if (plan.scope === "worker" && !scope.importScripts) {
     define("importScripts", function () {
       var paths = Array.from(arguments, pathOf).filter(function (path) { return path !== plan.harness.path; });
@@ -211,6 +232,7 @@
     };
   }
 
+  // Returns whether the runtime reports rejected promises to the driver.
   function listenForErrors(onError, onRejection) {
     if (runtime.on) {
       runtime.on("uncaughtException", onError);
@@ -221,7 +243,9 @@
     } else {
       // Some runtimes only log an error in a callback, and go on.
       ["setTimeout", "setInterval", "queueMicrotask"].forEach(function (name) { catchErrors(name, onError); });
+      return false;
     }
+    return true;
   }
 
   // Returns the line of the test's own file in which a subtest has failed, or 0. Only scripts with a name have one.
@@ -261,6 +285,7 @@
     add_completion_callback(function (_, harness) {
       var report = function () {
         if (plan.isSmokeTest) checkRead();
+        if (!hearsRejections && !allowsErrors) record("check-stderr");
         finishHarness(HARNESS[harness.status], harness.message);
       };
       // A runtime reports a rejected promise only after the promise jobs. The harness then changes its status.
@@ -288,7 +313,7 @@
       recordError(error);
       listeners.error({ message: describe(error), error: error });
     };
-    listenForErrors(onError, function (reason) {
+    var hearsRejections = listenForErrors(onError, function (reason) {
       recordError(reason);
       listeners.unhandledrejection({ reason: reason });
     });

@@ -107,7 +107,13 @@ impl WptPrepared {
             let (path, query) = split_variant(url);
             let path = resolve(&self.file, path);
             match checkout.read(&path) {
-                Ok(text) => self.add_script(path, query, &text),
+                Ok(text) => {
+                    // The helpers of all tests, such as idlharness.js, fetch only files.
+                    if !path.starts_with("resources/") {
+                        self.may_use_server |= needs::of_source(&self.file, &text) > Need::Files;
+                    }
+                    self.add_script(path, query);
+                }
                 Err(error) => {
                     let place = format!("{}:{line}", self.suite.in_tree(&self.file));
                     let problem = format!("{place}: cannot read the script {url}: {error}");
@@ -115,7 +121,7 @@ impl WptPrepared {
                 }
             }
         }
-        self.add_script(self.file.clone(), "", &source);
+        self.add_script(self.file.clone(), "");
         self.need = self.need.max(needs::of_source(&self.file, &source));
         // A secure page that uses no server, as in WebCryptoAPI, needs no certificate either.
         if self.is_https() && self.server().is_some() {
@@ -125,14 +131,10 @@ impl WptPrepared {
         Ok(())
     }
 
-    fn add_script(&mut self, path: String, query: &str, source: &[u8]) {
+    fn add_script(&mut self, path: String, query: &str) {
         let served = Some(format!("/{path}{query}")).filter(|url| is_template(url));
         if served.is_some() {
             self.need = self.need.max(Need::Server);
-        }
-        // The helpers of all tests, such as idlharness.js, fetch only files.
-        if !path.starts_with("resources/") {
-            self.may_use_server |= needs::of_source(&self.file, source) > Need::Files;
         }
         self.scripts.push(Script { path, served });
     }
@@ -143,8 +145,10 @@ impl WptPrepared {
 
     /// Returns the checkout's server, if the test runs with it.
     fn server(&self) -> Option<&Server> {
-        let uses_server = self.need > Need::Files || self.may_use_server;
-        self.suite.server.as_ref().filter(|_| uses_server)
+        if self.need == Need::Files && !self.may_use_server {
+            return None;
+        }
+        self.suite.server.as_ref()
     }
 
     /// Whether the runtime is told to trust the server's certificate. That slows down the start of some.
@@ -157,6 +161,19 @@ impl WptPrepared {
             .iter()
             .flat_map(|variant| needs::parameters(variant));
         self.need == Need::Tls || has_template && !parameters.any(|word| word == SECURE_VARIANT)
+    }
+
+    /// Returns why the runtime cannot use the server's TLS ports, if it cannot.
+    fn why_no_tls(&self) -> Option<&'static str> {
+        if !self.server()?.has_tls {
+            Some("the checkout's server does not support TLS")
+        } else if self.suite.host.wpt.tls_env.is_empty() {
+            Some(
+                "the host does not say how the runtime trusts a certificate; see `tls-env` in 'runner help wpt'",
+            )
+        } else {
+            None
+        }
     }
 
     /// Returns why the test cannot run, whatever the runtime can do.
@@ -181,20 +198,15 @@ impl WptPrepared {
             (_, Some(server)) if !server.has_websockets && self.file.starts_with(WEBSOCKETS) => {
                 "the checkout's server does not support WebSockets"
             }
-            (Need::Tls, Some(server)) if !server.has_tls => {
-                "the checkout's server does not support TLS"
-            }
-            (Need::Tls, _) if self.suite.host.wpt.tls_env.is_empty() => {
-                "the host does not say how the runtime trusts a certificate; see `tls-env` in 'runner help wpt'"
-            }
-            (Need::Server | Need::Tls, _) => return None,
+            (Need::Tls, _) => self.why_no_tls()?,
+            (Need::Server, _) => return None,
         };
         Some(reason.into())
     }
 
     /// Returns the file for the runtime. `url` is that of the page.
     fn recipe(&self, url: &str) -> Recipe {
-        let keys = format!(
+        let mut keys = format!(
             "scope: {}, title: {}, hasServer: {}, ports: [{}], problem: {}",
             literal(self.scope.map(Scope::as_str)),
             literal(self.meta.title.as_deref()),
@@ -202,6 +214,14 @@ impl WptPrepared {
             self.server().map(Server::port_pairs).unwrap_or_default(),
             literal(self.problem.as_deref()),
         );
+        if self.uses_tls()
+            && let Some((server, reason)) = self.server().zip(self.why_no_tls())
+        {
+            let (ports, reason) = (server.tls_ports(), literal(Some(reason)));
+            keys.push_str(&format!(
+                ", untrusted: {{ports: [{ports}], reason: {reason}}}"
+            ));
+        }
         let mut scripts = Vec::new();
         for Script { path, served } in &self.scripts {
             scripts.extend(script_object(&self.suite, path, served.as_deref()));

@@ -81,6 +81,14 @@ impl Server {
         })
     }
 
+    /// Returns the elements of an array of JavaScript: the ports for `https` and `wss`.
+    pub fn tls_ports(&self) -> String {
+        let indices = [2, 3, 5]
+            .into_iter()
+            .filter(|index| *index < self.service.ports);
+        Vec::from_iter(indices.map(port_placeholder)).join(", ")
+    }
+
     /// Returns the elements of an array of JavaScript: each port with its usual number.
     pub fn port_pairs(&self) -> String {
         let mut pairs = String::new();

@@ -80,6 +80,18 @@ fn an_error_in_a_timer_is_noticed_on_a_runtime_that_would_ignore_it() {
 }
 
 #[test]
+fn a_rejection_that_the_runtime_only_logs_is_an_error_unless_the_file_allows_it() {
+    let tree = runtime("", "{}");
+    let test = "printErr('WARNING: Unhandled promise rejection.'); test(() => {}, 'good');";
+    tree.file("wpt/url/a.any.js", test);
+    says(&tree.subcommand(&[]), 1, &["ERROR harness", "rejection"]);
+
+    let allowed = format!("setup({{allow_uncaught_exception: true}}); {test}");
+    tree.file("wpt/url/a.any.js", allowed);
+    says(&tree.subcommand(&[]), 0, &["1 passed"]);
+}
+
+#[test]
 fn a_runtime_without_read_and_exit_skips_what_fetches() {
     let tree = runtime("delete globalThis.quit;", "{}");
     let fetching = "promise_test(async () => (await fetch('a.json')).json(), 'json');";

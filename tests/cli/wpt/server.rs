@@ -57,6 +57,26 @@ fn the_server_of_the_checkout_serves_handlers_and_templates() {
 
 #[test]
 #[ignore = "needs node, python3"]
+fn a_test_that_a_shared_script_leads_to_tls_is_skipped_without_a_certificate() {
+    let test = |scheme: &str| {
+        format!(
+            "// META: script=hosts.sub.js\npromise_test(() => fetch(`{scheme}://localhost:${{ports.{scheme}[0]}}/`), 'get');"
+        )
+    };
+    let tree = with_server(&[
+        ("fetch/plain.any.js", &test("http")),
+        ("fetch/secure.any.js", &test("https")),
+        ("fetch/hosts.sub.js", "{{ports[https][0]}}"),
+    ]);
+    says(&tree.subcommand(&[]), 0, &["2 passed"]);
+
+    tree.file("host.toml", "extends = 'node'\n[wpt]");
+    let ran = tree.subcommand(&["-v", "--host", "host.toml"]);
+    says(&ran, 0, &["`tls-env`", "1 passed, 1 skipped"]);
+}
+
+#[test]
+#[ignore = "needs node, python3"]
 fn only_tests_that_use_tls_trust_the_certificate() {
     let page = "promise_test(async () => assert_equals((await fetch('a.py')).url.slice(0, 6), 'https:'), 'page');";
     let variants = "// META: script=constants.sub.js\n// META: variant=?default\n// META: variant=?wss\n\

@@ -140,6 +140,7 @@ impl<'a> Judging<'a> {
             Some(watched) => records = *watched,
             None => records.read(output.stdout.parts().0),
         }
+        records.read_stderr(&output.stderr);
         let (judgement, results) = subtests::judge(records, expected, output.exit, of_process);
         self.subtests = results.map(Box::new);
         judgement

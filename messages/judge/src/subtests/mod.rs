@@ -51,7 +51,10 @@ pub(super) fn judge(
         return (because(Outcome::Fail, why), None);
     }
     // A skip excuses what has not finished, but nothing that has failed before or has gone.
-    let skipped = records.skipped.take().filter(|_| process == Outcome::Pass);
+    let skipped = match process {
+        Outcome::Pass => records.skipped.take(),
+        _ => None,
+    };
     let mut harness = None;
     if skipped.is_some() {
         records.subtests.retain(|subtest| !subtest.is_unfinished());

@@ -10,6 +10,7 @@
 //! | `subtest NAME` | a subtest was created; it is NOTRUN so far |
 //! | `status INDEX STATUS MESSAGE LINE` | the subtest with this index has started (TIMEOUT so far) or ended; line 0 is unknown |
 //! | `error MESSAGE` | an uncaught error that the file does not allow |
+//! | `check-stderr` | the file allows no errors, and the runtime reports a rejected promise only on standard error, if at all |
 //! | `harness STATUS MESSAGE`, `skip REASON` | the last record |
 
 use std::collections::{HashMap, HashSet};
@@ -32,6 +33,12 @@ const MAX_NAME_BYTES: usize = 16 << 20;
 const MAX_MESSAGE_BYTES: usize = 1 << 20;
 /// The most uncaught errors with different causes.
 const MAX_ERRORS: usize = 100;
+/// How runtimes describe a rejected promise on standard error, in lower case.
+const REJECTIONS: [&str; 3] = [
+    "unhandled rejection",
+    "unhandled promise",
+    "uncaught (in promise)",
+];
 /// What comes before a port of the server. Any other number may be equal to a port by chance.
 const BEFORE_PORT: [&str; 4] = ["localhost:", "127.0.0.1:", "localhost%3A", "127.0.0.1%3A"];
 
@@ -50,6 +57,8 @@ pub struct Records {
     pub skipped: Option<String>,
     /// Whether there were more subtests than can be kept.
     pub is_overfull: bool,
+    /// Whether the driver could not listen for rejected promises.
+    checks_stderr: bool,
     /// The mark; empty before the driver's first line.
     pub(super) mark: Vec<u8>,
     /// The server's ports in this run, each with its usual number.
@@ -89,6 +98,22 @@ impl Records {
                 let line = std::mem::take(&mut self.begun);
                 self.read_line(line.trim_ascii_end());
             }
+        }
+    }
+
+    /// Looks for the runtime's own message about a rejected promise, if the driver has asked for that.
+    pub fn read_stderr(&mut self, stderr: &Captured) {
+        let Some((status @ SubtestStatus::Pass, message)) = &mut self.harness else {
+            return;
+        };
+        if !self.checks_stderr {
+            return;
+        }
+
+        let text = String::from_utf8_lossy(&stderr.bytes).to_lowercase();
+        if REJECTIONS.iter().any(|words| text.contains(words)) {
+            *status = SubtestStatus::Error;
+            *message = "the runtime reported an unhandled rejection".into();
         }
     }
 
@@ -144,6 +169,7 @@ impl Records {
                 self.harness = Some((SubtestStatus::named(status)?, self.text(message)?));
             }
             ["", "error", message] => self.add_error(self.text(message)?),
+            ["", "check-stderr"] => self.checks_stderr = true,
             ["", "skip", reason] => self.skipped = Some(self.text(reason)?),
             _ => return None,
         }
