@@ -7,7 +7,9 @@
 //! The bytes: the signer's Ed25519 public key (32), the signature (64), then the body, the CBOR form of
 //! [`WorkPacket`]. The signature covers the domain and the exact body.
 
+use std::ffi::OsString;
 use std::fmt;
+use std::path::Path;
 
 use ed25519_dalek::{Signature, Signer, SigningKey};
 use serde::{Deserialize, Serialize};
@@ -179,7 +181,7 @@ impl Native {
 
     /// Returns the commands of the probes and the fingerprints.
     pub fn commands(&self) -> impl Iterator<Item = &Vec<String>> {
-        let fingerprints = self.fingerprints.iter().map(|one| &one.argv);
+        let fingerprints = self.fingerprints.iter().map(|command| &command.argv);
         self.probes.iter().chain(fingerprints)
     }
 
@@ -326,6 +328,15 @@ impl fmt::Debug for SignedPacket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "SignedPacket({} of {:?})", self.issuer, self.content)
     }
+}
+
+/// Resolves the command of a probe or a fingerprint, whose program is a path below `root`.
+pub fn resolve_command(root: &Path, command: &[String]) -> Vec<OsString> {
+    let mut argv: Vec<OsString> = command.iter().map(Into::into).collect();
+    if let Some(program) = argv.first_mut() {
+        *program = root.join(&program).into();
+    }
+    argv
 }
 
 #[cfg(test)]

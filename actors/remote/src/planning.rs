@@ -9,7 +9,7 @@ use std::time::Duration;
 use flotilla_execution::environment::guest_environment;
 use flotilla_execution::pool::{COMPILED_NAME, ClientPaths, read_tree_file};
 use flotilla_messages::TestCase;
-use flotilla_messages::packet::{Engine, EngineFingerprint, WorkPacket};
+use flotilla_messages::packet::{Engine, EngineFingerprint, WorkPacket, resolve_command};
 use flotilla_messages::recipe::harness_path;
 use flotilla_os::ReadRoot;
 
@@ -96,11 +96,8 @@ impl Planner {
 
     /// Returns a command whose first word is a path below the root, as an action has it.
     pub fn in_tree(&self, words: &[String]) -> Vec<String> {
-        let mut argv = words.to_vec();
-        if let Some(program) = argv.first_mut() {
-            *program = text(self.tree.join(&program));
-        }
-        argv
+        let argv = resolve_command(&self.tree, words);
+        argv.into_iter().map(text).collect()
     }
 
     /// Returns the action of one of these commands.

@@ -660,15 +660,14 @@ impl PeersCore {
     }
 
     fn draining(&mut self, number: usize, effects: &mut Vec<Effect>) {
-        self.notice(
-            number,
-            "is draining: it starts no more tests for now",
-            effects,
-        );
-        let has_left = |peer: &RunPeer| peer.has_joined && !peer.state.is_here();
-        if self.peers.get(number).is_some_and(has_left) {
-            // The user has heard that when the peer left.
-            effects.pop_if(|effect| matches!(effect, Effect::Notice(_)));
+        let text = "is draining: it starts no more tests for now";
+        match self.peers.get(number) {
+            // The user was told when the peer left.
+            Some(peer) if peer.has_joined && !peer.state.is_here() => {
+                self.answering.insert(number);
+                effects.push(peer.idle(format!("it {text}")));
+            }
+            _ => self.notice(number, text, effects),
         }
     }
 

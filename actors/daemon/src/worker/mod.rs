@@ -334,7 +334,9 @@ impl WorkPort {
         };
         let mut stream = stream.map_err(failed)?;
         match greet(&mut *stream, std::env::consts::ARCH).await {
-            Ok(Reception::Begin) => drop(self.serve(stream).await?),
+            Ok(Reception::Begin) => {
+                self.serve(stream).await?;
+            }
             Ok(Reception::Leave(_)) => {}
             Err(error) if has_left(&error) => {}
             Err(error) => return Err(failed(error)),

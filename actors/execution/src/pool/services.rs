@@ -116,9 +116,8 @@ impl Server {
     }
 
     /// Whether the process runs, and all ports answer.
-    fn answers(&self, request: Option<&str>) -> bool {
-        let mut ports = self.access.ports.iter();
-        ports.all(|port| ask(*port, request).is_ok()) && !self.has_ended()
+    fn listens(&self) -> bool {
+        all_answer(&self.access.ports, None) && !self.has_ended()
     }
 
     /// Kills the process if it still runs. Returns how it has ended.
@@ -133,6 +132,10 @@ impl Drop for Server {
     fn drop(&mut self) {
         self.end();
     }
+}
+
+fn all_answer(ports: &[u16], request: Option<&str>) -> bool {
+    ports.iter().all(|port| ask(*port, request).is_ok())
 }
 
 /// Connects to a port, and waits for any reaction to a request. A server that hangs still accepts connections.
@@ -226,7 +229,7 @@ fn start(service: &Service, place: &ServicePlace, switch: &StopSwitch) -> Option
         };
         let begun = Instant::now();
         while !server.has_ended() {
-            if server.answers(None) {
+            if server.listens() {
                 return Some(ServiceState::Running(server));
             }
             if switch.is_raised() {
@@ -282,9 +285,15 @@ impl Services {
     /// Checks that a service still answers, so that the test which has just ended could rely on it.
     pub(super) fn check(&self, service: &Service) -> Result<(), ServiceError> {
         let state = self.states.cell(service);
+        let ports = match &*lock(&state) {
+            Some(ServiceState::Running(server)) => server.access.ports.clone(),
+            _ => Vec::new(),
+        };
+        // All slots share the lock, so it is not held during the requests.
+        let has_answered = all_answer(&ports, service.request.as_deref());
         let mut state = lock(&state);
         if let Some(ServiceState::Running(server)) = &mut *state
-            && !server.answers(service.request.as_deref())
+            && (!has_answered || server.has_ended())
         {
             let why = format!("stopped answering, and {}", server.end());
             *state = Some(ServiceState::Failed(why));

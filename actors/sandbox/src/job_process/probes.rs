@@ -6,7 +6,7 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use flotilla_execution::executor::LeaseId;
-use flotilla_messages::packet::VersionAnswer;
+use flotilla_messages::packet::{VersionAnswer, resolve_command};
 use flotilla_messages::{Exit, Output};
 use flotilla_os::ReadRoot;
 use flotilla_os::process::{Launch, Launcher, Limits, StopSwitch, Worker};
@@ -42,14 +42,8 @@ pub(super) fn run(setup: &JobSetup) -> Result<(), ProbeError> {
     let client = setup.client.clone().unwrap_or_default();
     let marker = setup.run.value(PROBE);
     let begun = Instant::now();
-    let in_root = |words: &[String]| {
-        let mut argv: Vec<OsString> = words.iter().map(Into::into).collect();
-        if let Some(program) = argv.first_mut() {
-            *program = launcher.root().join(&program).into();
-        }
-        argv
-    };
-    for argv in setup.probes.iter().map(|words| in_root(words)) {
+    for probe in &setup.probes {
+        let argv = resolve_command(launcher.root(), probe);
         let timeout = PROBE_TIME.saturating_sub(begun.elapsed());
         let failure = match output(&launcher, &argv, &marker, timeout, PROBE_OUTPUT) {
             Ok(output) => probe_failure(&argv.join(OsStr::new(" ")).to_string_lossy(), &output),
@@ -60,7 +54,7 @@ pub(super) fn run(setup: &JobSetup) -> Result<(), ProbeError> {
         }
     }
     for fingerprint in &setup.fingerprints {
-        let argv = in_root(&fingerprint.argv);
+        let argv = resolve_command(launcher.root(), &fingerprint.argv);
         let timeout = FINGERPRINT_TIME;
         // Paths may be longer here than on the client.
         let output = output(

@@ -126,6 +126,9 @@ pub struct WithoutOutput(pub Box<dyn Reporter>);
 
 impl Reporter for WithoutOutput {
     fn event(&mut self, event: &Event) {
+        if !matches!(event.kind, EventKind::Finished(_) | EventKind::Rerun(_)) {
+            return self.0.event(event);
+        }
         let mut event = event.clone();
         if let EventKind::Finished(report) | EventKind::Rerun(report) = &mut event.kind {
             report.earlier.iter_mut().for_each(drop_streams);
