@@ -3,6 +3,7 @@
 import os
 import random
 import shutil
+import subprocess
 
 from local import RUN_ALL, SOME_FAIL, on_tree, xargs
 from measuring import Failed, Row, median, need, ratio, run
@@ -35,6 +36,14 @@ def write_sample(options, command, count, checkout, left_out=()):
     return len(tests)
 
 
+def version(*command, cwd=None):
+    """Returns the first line of what a command prints about a version."""
+    need(shutil.which(command[0]), command[0])
+    printed = subprocess.run(command, cwd=cwd, input="", capture_output=True, text=True)
+    lines = (printed.stdout + printed.stderr).splitlines()
+    return lines[0] if lines and printed.returncode == 0 else "of unknown version"
+
+
 def with_known_failures(command, work):
     """Returns the command with a list of the tests that fail in a cold run."""
     run([*command, "--write-expectations", work / "known.txt"], SOME_FAIL)
@@ -45,6 +54,7 @@ def quickjs(options, work):
     """test262 on quickjs-ng, warm against its run-test262, and cold against xargs"""
     need(options.test262, "--test262")
     project, build = need(options.quickjs, "--quickjs")
+    engine = f"quickjs-ng {version('git', 'rev-parse', '--short', 'HEAD', cwd=project)}"
 
     def on(checkout, shell):
         words = [*RUN_ALL, "--no-network", "--skip-list", project / "test262.conf", "--shell", build / shell]
@@ -57,7 +67,7 @@ def quickjs(options, work):
         shutil.copy(project / "test262_errors.txt", place)
         theirs = [build / "run-test262", "-c", shutil.copy(project / "test262.conf", place), "-a", "-t", "2"]
         ours = [*with_known_failures(on(checkout, "quickjs-warm"), place), "--warm"]
-        yield ratio(f"quickjs-ng, {count:,} {name}: `--warm` against `run-test262`", options.runs(3),
+        yield ratio(f"{engine}, {count:,} {name}: `--warm` against `run-test262`", options.runs(3),
                     lambda: processor_seconds(ours), lambda: processor_seconds(theirs, SOME_FAIL, place), target=2)
 
         cold = on(checkout, "run-test262")
@@ -71,7 +81,7 @@ def quickjs(options, work):
                     lambda: processor_seconds(cold, SOME_FAIL), lambda: processor_seconds(floor, (0, 123)), target=1.15)
 
 
-def warm_against_cold(options, work, shell, count, target):
+def warm_against_cold(options, work, shell, engine, count, target):
     """Returns the row of one pair of runs. The cold one takes minutes, and writes the list of known failures."""
     need(options.test262, "--test262")
     words = [*RUN_ALL, "--no-network", "--shell", need(shutil.which(shell), shell)]
@@ -80,18 +90,19 @@ def warm_against_cold(options, work, shell, count, target):
     ours = on_tree(options.runner, work / "test262", *words, "--no-history")
     cold = processor_seconds([*ours, "--write-expectations", work / "known.txt"], SOME_FAIL)
     warm = processor_seconds([*ours, "--expectations", work / "known.txt", "--warm"])
-    return Row(f"{shell}, {count:,} random files with known failures: `--warm` against cold", warm / cold, target=target,
+    return Row(f"{engine}, {count:,} random files with known failures: `--warm` against cold", warm / cold, target=target,
                detail=f"{warm:.1f} s against {cold:.0f} s")
 
 
 def warm_node(options, work):
     """test262 on node, warm against cold"""
-    yield warm_against_cold(options, work, "node", 5000, target=1 / 8)
+    yield warm_against_cold(options, work, "node", f"node {version('node', '--version')}", 5000, target=1 / 5)
 
 
 def warm_rhino(options, work):
     """test262 on Rhino, warm against cold"""
-    yield warm_against_cold(options, work, "rhino", 500, target=1 / 15)
+    yield warm_against_cold(options, work, "rhino", version("rhino", "-e", "print(org.mozilla.javascript.Context.getCurrentContext().getImplementationVersion())"),
+                            500, target=1 / 15)
 
 
 def last_failure(options, work):

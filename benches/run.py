@@ -86,9 +86,10 @@ def main():
         print(line, flush=True)
         lines.append(line)
 
-    # The user's settings and daemon must not take part.
-    for name in [name for name in os.environ if name.startswith("FLOTILLA_")]:
-        del os.environ[name]
+    # The user's settings must not take part. NODE_EXTRA_CA_CERTS alone more than doubles the start-up time of node 20.
+    kept = {name: os.environ[name] for name in ("PATH", "HOME", "TMPDIR") if name in os.environ}
+    os.environ.clear()
+    os.environ.update(kept, LANG="C.UTF-8")
     say(heading(options) + "\n\n| what | measured | at most | details |\n|---|---|---|---|")
     not_measured = []
     is_good = True

@@ -300,7 +300,12 @@ async function serve() {
     const [, number, file] = /^(\d+) (.*)/.exec(line.toString("utf8", 0, length));
     let exitCode = 0;
     const onError = (phase, error) => { report(phase, error); exitCode = 1; };
-    startInRealm(onError, ...vm.runInThisContext(fs.readFileSync(file, "utf8")));
+    try {
+      startInRealm(onError, ...vm.runInThisContext(fs.readFileSync(file, "utf8")));
+    } catch (error) {
+      // Otherwise the process would exit silently, since rejected promises are ignored.
+      onError("runtime", error);
+    }
     // All promise jobs run before this one is resolved.
     await new Promise(setImmediate);
     say(1, `Flotilla:Done:${number}:${exitCode}\n`);

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::port::work::JudgedRun;
 use crate::untrusted::untrusted_lines;
 
 /// The most characters in the text of [`Stacks`].
@@ -22,7 +23,10 @@ pub struct Diagnosis {
     pub stacks: Option<Stacks>,
     /// How the test does on the [`Baseline`].
     pub baseline: Option<Comparison>,
-    /// Why the results of a warm engine are doubtful, such as a crash at its end. This attempt only brings the news.
+    /// The run in a warm engine that came before this attempt, if it has crashed or has ended differently.
+    pub warm_attempt: Option<JudgedRun>,
+    /// Why the results of a warm engine are doubtful, such as a crash at its end: a line, and then the details. This attempt
+    /// only brings the news.
     pub warm_doubt: Option<String>,
 }
 
@@ -37,14 +41,18 @@ impl Diagnosis {
             stacks.text = untrusted_lines(&stacks.text, MAX_STACKS);
         }
         if let Some(doubt) = &mut self.warm_doubt {
-            *doubt = untrusted_lines(&*doubt, MAX_EXCERPT);
+            *doubt = untrusted_lines(&*doubt, MAX_STACKS);
         }
     }
 
     /// Returns the number of bytes in its texts.
     pub fn size(&self) -> usize {
-        let source = self.source.as_ref().map_or(0, |it| it.text.len());
-        source + self.stacks.as_ref().map_or(0, |it| it.text.len())
+        let source = self.source.as_ref().map_or(0, |source| source.text.len());
+        let stacks = self.stacks.as_ref().map_or(0, |stacks| stacks.text.len());
+        let warm = self.warm_attempt.as_ref().map_or(0, |warm| {
+            warm.output.stdout.bytes.len() + warm.output.stderr.bytes.len()
+        });
+        source + stacks + warm + self.warm_doubt.as_ref().map_or(0, String::len)
     }
 }
 

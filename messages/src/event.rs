@@ -11,7 +11,7 @@ use crate::diagnosis::Comparison;
 use crate::listing::Priority;
 use crate::name::TestName;
 use crate::outcome::{Outcome, Verdict};
-use crate::output::{Output, Warmth};
+use crate::output::Output;
 use crate::place::Place;
 use crate::reason::Reason;
 use crate::run::{Asked, RunEnd, RunHeader, RunStats, RunStatus, RunningTest, StopReason};
@@ -250,18 +250,16 @@ impl TestReport {
     pub fn shortcut(&self) -> Option<Shortcut> {
         if self.is_cached() {
             Some(Shortcut::Cached)
-        } else if self.has_warmth(Warmth::Warm) {
+        } else if self.is_warm() {
             Some(Shortcut::Warm)
         } else {
             None
         }
     }
 
-    /// Whether a warm engine was involved in the output in this way.
-    pub fn has_warmth(&self, warmth: Warmth) -> bool {
-        self.output
-            .as_ref()
-            .is_some_and(|output| output.warmth == Some(warmth))
+    /// Whether the output is from a warm engine.
+    pub fn is_warm(&self) -> bool {
+        self.output.as_ref().is_some_and(|output| output.warm)
     }
 
     /// The reason why the test skipped itself, if it did.

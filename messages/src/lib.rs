@@ -84,7 +84,7 @@ pub use listing::{
 };
 pub use name::TestName;
 pub use outcome::{Outcome, Verdict};
-pub use output::{Captured, Exit, LeftBehind, Memory, Output, Warmth};
+pub use output::{Captured, Exit, LeftBehind, Memory, Output};
 pub use pairing::{Label, MachineName};
 pub use place::Place;
 pub use progress::{Moment, Progress};

@@ -227,7 +227,7 @@ impl From<ListOutput> for Output {
             left_behind: Vec::new(),
             started: None,
             cached: false,
-            warmth: None,
+            warm: false,
             subtests: None,
             diagnosis: None,
         }

@@ -214,24 +214,15 @@ pub struct Output {
     /// Whether it is that of an earlier run, from the action cache of `--remote`. Never taken from another machine.
     #[serde(skip)]
     pub cached: bool,
-    /// Set if the output is from a warm engine, or contradicts one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub warmth: Option<Warmth>,
+    /// Whether the output is from a warm engine.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub warm: bool,
     /// The results below the test, if its suite has any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subtests: Option<Box<Subtests>>,
     /// What was found out afterwards, if the process failed unexpectedly.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub diagnosis: Option<Box<Diagnosis>>,
-}
-
-/// How a warm engine was involved in an output.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Warmth {
-    /// The output comes from a warm engine.
-    Warm,
-    /// The test ended as expected in a warm engine, but not in the process that this output is from.
-    Refuted,
 }
 
 /// The maximum length of [`Output::left_behind`].

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use crate::{
     CaseId, Event, EventKind, FlakyTest, Outcome, PeerNews, PeerPart, PeerShare, Place, RunEnd,
-    RunStats, RunStatus, RunningTest, Summary, TestReport, Warmth,
+    RunStats, RunStatus, RunningTest, Summary, TestReport,
 };
 
 /// A point in time by two clocks.
@@ -225,7 +225,7 @@ impl Progress {
         let counts = &mut self.stats.counts;
         counts.leaked += u64::from(report.leftovers().is_some());
         counts.cached += u64::from(report.is_cached());
-        counts.warm += u64::from(report.has_warmth(Warmth::Warm));
+        counts.warm += u64::from(report.is_warm());
         if report.as_expected {
             counts.expected += 1;
             if report.flaky() {

@@ -140,7 +140,7 @@ fn join(
     root: &Path,
     read: &mut impl FnMut(&Path) -> io::Result<Vec<u8>>,
 ) -> Result<Vec<u8>, RecipeError> {
-    let mut bytes = Vec::with_capacity(32 << 10);
+    let mut bytes = Vec::with_capacity(8 << 10);
     for part in parts {
         let mut file = |path: &String| {
             let path = root.join(path);

@@ -6,6 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use support::runs::text;
 use support::test262::checkout;
 use support::{Fixture, Ran, json, says, until};
 
@@ -59,12 +60,11 @@ fn run_warm(tree: &Fixture, args: &[&str]) -> Ran {
 }
 
 #[test]
-fn a_surprise_of_a_warm_engine_runs_again_cold() {
+fn an_unexpected_warm_result_runs_again_cold() {
     let tree = with(&[
         "echo engine=$WARM",
         "[ -z $WARM ]",
         "exit 1",
-        "[ -z $WARM ] || kill -KILL $WARM",
         "[ -z $WARM ] || sleep 1000",
         "[ -z $WARM ] || yes",
         "true # $262.agent",
@@ -82,15 +82,17 @@ fn a_surprise_of_a_warm_engine_runs_again_cold() {
     );
     let warm = "pass; warm";
     let cold = "pass";
+    let flaky = "FAIL PASS";
     assert_eq!(
         after(&ran, " default: "),
-        [warm, cold, "FAIL", cold, cold, cold, cold, warm, warm],
+        [warm, flaky, "FAIL", "TIMEOUT PASS", cold, cold, warm, warm],
         "{}",
         ran.all()
     );
     assert_eq!(distinct(after(&ran, "engine=")), 2);
     assert!(
-        ran.stdout().contains("9 tests: 8 passed, 1 failed; 3 warm"),
+        ran.stdout()
+            .contains("8 tests: 5 passed, 1 failed, 2 flaky; 3 warm"),
         "{}",
         ran.all()
     );
@@ -105,37 +107,111 @@ fn a_surprise_of_a_warm_engine_runs_again_cold() {
 }
 
 #[test]
+fn a_failure_that_passes_cold_is_flaky_and_keeps_its_output() {
+    let tree = with(&["[ -z $WARM ] || { echo Oops in $WARM; exit 1; }"]);
+    let run = |args: &[&str]| {
+        let common = [
+            "--warm",
+            "--no-history",
+            "--junit=r.xml",
+            "--events=events",
+            "own",
+        ];
+        tree.subcommand(&[&shell_host(&tree)[..], &common, args].concat())
+    };
+    says(
+        &run(&[]),
+        0,
+        &[
+            "FLAKY",
+            "Oops in",
+            "--always-cold",
+            "flaky: FAIL, then PASS",
+        ],
+    );
+    for file in ["r.xml", "events"] {
+        assert!(text(&tree, file).contains("Oops in"), "{file}");
+    }
+    says(&run(&["--flaky=fail"]), 1, &["1 flaky"]);
+    for args in [
+        ["--always-cold", "own/t0"],
+        ["--always-cold", "test262/own"],
+        ["--stress", "2"],
+        ["--no-warm", "-q"],
+    ] {
+        let ran = run(&[&args[..], &["--flaky=fail"]].concat());
+        says(&ran, 0, &["passed"]);
+    }
+}
+
+#[test]
+fn runner_toml_can_turn_warm_engines_on() {
+    let tree = with(&["true", "true"]);
+    tree.file(
+        "runner.toml",
+        "warm = true\nwarm-check = 0\nalways-cold = ['own/t1']",
+    );
+    let run = |args: &[&str]| tree.subcommand(&[&shell_host(&tree)[..], args, &["own"]].concat());
+    says(&run(&[]), 0, &["2 passed; 1 warm"]);
+    says(&run(&["--no-warm"]), 0, &["2 passed ("]);
+
+    // A default that cannot apply is not the user's mistake.
+    let host = text(&tree, "host.toml");
+    tree.file("host.toml", host.split("[warm]").next().unwrap());
+    let ran = run(&[]);
+    says(&ran, 0, &["2 passed ("]);
+    assert!(!ran.all().contains("warm"), "{}", ran.all());
+    says(&run(&["--warm"]), 2, &["no section [warm]"]);
+}
+
+#[test]
 fn the_output_of_a_warm_engine_that_does_not_start_is_not_lost() {
     let tree = with(&["true"]);
-    let words = [&ONE_BY_ONE[..], &shell_host(&tree), &["--warm=10", "own"]].concat();
     edit_host(
         &tree,
         "while read",
         "echo no realms here >&2; exit 1; while read",
     );
-    let ran = Ran(tree
-        .command(&words)
-        .current_dir(tree.root())
-        .env("FLOTILLA_LOG", "info")
-        .output()
-        .unwrap());
-    assert_eq!(after(&ran, " default: "), ["pass"], "{}", ran.all());
-    for text in ["no realms here", "--warm has saved nothing"] {
-        assert!(ran.stderr().contains(text), "{}", ran.all());
-    }
+    let words = ["1 passed", "exit code 1", "no realms here"];
+    says(&run_warm(&tree, &["--warm"]), 5, &words);
 }
 
 #[test]
-fn tests_in_a_row_that_kill_their_engines_do_not_end_warm_running() {
-    let mut tests = ["[ -z $WARM ] || kill -KILL $WARM"; 9];
-    tests[0] = "true";
-    tests[8] = "true";
-    let ran = run_warm(&with(&tests), &["--warm=100", "--warm-check=0"]);
-    assert!(
-        ran.stdout().contains("9 tests: 9 passed; 2 warm"),
+fn a_crash_that_no_cold_run_explains_fails_the_run_and_lists_the_last_tests() {
+    let mut tests = ["true"; 30];
+    tests[29] = "[ -z $WARM ] || { echo heap is corrupt >&2; kill -SEGV $WARM; }";
+    let tree = with(&tests);
+    fs::rename(
+        tree.path("test/own/t29.js"),
+        tree.path("test/own/victim.js"),
+    )
+    .unwrap();
+    let ran = run_warm(&tree, &["--warm", "--warm-check=0", "--events=events"]);
+    let words = [
+        "30 passed",
+        "SIGSEGV",
+        "at test262/own/victim",
+        "had run: 29",
+        "own/t9.js",
+        "heap is corrupt",
+    ];
+    says(&ran, 5, &words);
+    assert_eq!(
+        ran.all().matches("  test/own/t").count(),
+        20,
         "{}",
         ran.all()
     );
+    assert!(text(&tree, "events").contains("heap is corrupt"));
+}
+
+#[test]
+fn crashes_that_cold_runs_explain_do_not_end_warm_running() {
+    let mut tests = ["kill -SEGV ${WARM:-$PPID}"; 9];
+    tests[0] = "true";
+    tests[8] = "true";
+    let ran = run_warm(&with(&tests), &["--warm=100", "--warm-check=0"]);
+    says(&ran, 1, &["2 passed, 7 failed (7 crashed); 2 warm"]);
 }
 
 #[test]
@@ -182,13 +258,13 @@ fn one_difference_ends_warm_running() {
     let ran = run_warm(&tree, &["--warm=100", "--warm-check=100"]);
     assert_eq!(
         after(&ran, " default: "),
-        ["pass", "FAIL", "pass"],
+        ["pass", "PASS FAIL", "pass"],
         "{}",
         ran.all()
     );
     assert!(
         ran.stdout()
-            .contains("Warm running was ended: test262/own/t1 (default) ended as expected there"),
+            .contains("test262/own/t1 (default) ended as expected only in a warm engine"),
         "{}",
         ran.all()
     );
@@ -227,7 +303,7 @@ fn a_known_failure_counts_if_the_warm_engine_names_its_error() {
         5,
         &[
             "proof of the warm verdicts",
-            "Warm running was ended: test262/own/t3",
+            "test262/own/t3 (default) ended as expected only in a warm engine",
             "1 passed unexpectedly",
         ],
     );
@@ -276,19 +352,28 @@ fn an_engine_that_answers_before_a_test_has_ended_gets_no_further_test() {
     edit_host(&tree, "  WARM=$$ ", late);
     edit_host(&tree, " && echo Test262:End\n  echo Flo", "\n  echo Flo");
     let ran = run_warm(&tree, &["--warm=10", "--warm-check=0"]);
-    assert_eq!(after(&ran, " default: "), ["pass", "FAIL"], "{}", ran.all());
+    assert_eq!(
+        after(&ran, " default: "),
+        ["FAIL PASS", "FAIL"],
+        "{}",
+        ran.all()
+    );
 }
 
 #[test]
-fn an_engine_that_ends_between_tests_costs_no_verdict_unless_it_crashes() {
+fn an_engine_that_ends_between_tests_fails_the_run_and_no_test() {
     let tree = with(&["true"; 4]);
     edit_host(&tree, "done'''", "exit 0; done'''");
-    says(&run_warm(&tree, &["--warm=10"]), 0, &["4 passed"]);
+    says(
+        &run_warm(&tree, &["--warm=10"]),
+        5,
+        &["4 passed", "exit code 0"],
+    );
     edit_host(&tree, "exit 0;", "kill -SEGV $$;");
     says(
         &run_warm(&tree, &["--warm=10"]),
         5,
-        &["crashed at its end", "SIGSEGV"],
+        &["4 passed", "SIGSEGV"],
     );
 }
 

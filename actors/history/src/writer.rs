@@ -8,8 +8,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant};
 
 use flotilla_messages::{
-    Event, EventKind, Outcome, Reporter, RunEnd, RunStatus, TestContent, TestName, Warmth,
-    history_key,
+    Event, EventKind, Outcome, Reporter, RunEnd, RunStatus, TestContent, TestName, history_key,
 };
 use flotilla_os::{ReadRoot, unix_seconds};
 
@@ -188,7 +187,7 @@ impl Reporter for Recorder {
             // A test that skipped itself has tested nothing, so its earlier outcome still holds.
             EventKind::Finished(report) if report.outcome == Outcome::Skip => {}
             // A test may end otherwise in a process of its own, where it also takes longer.
-            EventKind::Finished(report) if report.has_warmth(Warmth::Warm) => {}
+            EventKind::Finished(report) if report.is_warm() => {}
             EventKind::Finished(report) => {
                 self.all += 1;
                 self.any.store(true, Ordering::Relaxed);

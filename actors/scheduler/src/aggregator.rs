@@ -125,6 +125,16 @@ pub enum AggregatorMsg {
         /// A peer's attempt that was unexpected or skipped, and that other machines have overruled.
         refuted: Option<Box<Attempt>>,
     },
+    /// A run in a warm engine has ended differently from the cold run after it. It becomes an earlier attempt of the verdict.
+    WarmAttempt {
+        /// The test's number.
+        test: CaseId,
+        /// The warm run.
+        attempt: Attempt,
+    },
+    /// A warm engine cannot be trusted: a line that says why, and then the details. Its tests have their verdicts already, and it
+    /// is not known which one is the cause, so the run fails as a whole.
+    WarmDoubt(String),
     /// The run breaks off, for this reason.
     Broken(String),
     /// No executor can finish a test. It gets no verdict.

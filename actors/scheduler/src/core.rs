@@ -34,7 +34,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use flotilla_execution::executor::{
-    ExecutorEvent, ExecutorEventKind, ExecutorId, LeaseId, LeaseResult,
+    ExecutorEvent, ExecutorEventKind, ExecutorId, Judged, LeaseId, LeaseResult,
 };
 use flotilla_messages::{CaseId, EventKind, TestName, Times, Why};
 
@@ -361,7 +361,7 @@ impl SchedulerCore {
         now: Instant,
         executor: ExecutorId,
         lease: LeaseId,
-        ending: LeaseResult,
+        mut ending: LeaseResult,
         effects: &mut Vec<Effect>,
     ) {
         let Some((leased, was_last)) = self.leases.answered(executor, lease) else {
@@ -369,6 +369,7 @@ impl SchedulerCore {
             return;
         };
         self.measure(now, &leased, &ending);
+        self.pass_on_warm_evidence(&leased, &mut ending, effects);
         if !leased.live {
             return;
         }
@@ -395,6 +396,35 @@ impl SchedulerCore {
             LeaseResult::Withdrawn => {}
             LeaseResult::Unable { reason } => self.was_unable(&leased, was_last, reason, effects),
             LeaseResult::Unsent { reason } => self.was_unsent(&leased, was_last, &reason, effects),
+        }
+    }
+
+    /// Sends the aggregator what a result says about warm engines. The result itself may never count, for example if it only
+    /// confirms another one.
+    fn pass_on_warm_evidence(
+        &self,
+        leased: &Leased,
+        ending: &mut LeaseResult,
+        effects: &mut Vec<Effect>,
+    ) {
+        let LeaseResult::Judged(judged) = ending else {
+            return;
+        };
+        let Some(diagnosis) = &mut judged.run.output.diagnosis else {
+            return;
+        };
+        if let Some(doubt) = diagnosis.warm_doubt.take() {
+            effects.push(Effect::Tell(AggregatorMsg::WarmDoubt(doubt)));
+        }
+        if let Some(run) = diagnosis.warm_attempt.take() {
+            let attempt = Attempt {
+                ending: LeaseResult::Judged(Box::new(Judged::new(judged.case.clone(), run))),
+                place: self.executors.place(leased.executor),
+                number: leased.attempt,
+                times: Times::default(),
+            };
+            let test = self.table.id(leased.index);
+            effects.push(Effect::Tell(AggregatorMsg::WarmAttempt { test, attempt }));
         }
     }
 

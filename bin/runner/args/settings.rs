@@ -255,6 +255,11 @@ impl Settings {
         if self.machines.peer_timeout == Some(0) {
             return Err("peer-timeout must be at least 1 second");
         }
+        if let Some(percent) = self.invocation.test262.warm_check
+            && !(0.0..=100.0).contains(&percent)
+        {
+            return Err("warm-check must be a number from 0 to 100");
+        }
         if self.list_timeout == Some(0) {
             return Err("list-timeout must be at least 1 second");
         }

@@ -50,11 +50,17 @@ pub fn of_options(given: &Given<'_>, request: &Request) -> Vec<String> {
             index + 1
         ));
     }
-    if args.settings.invocation.test262.warm.is_some() && args.control.rerun_failed.is_some() {
-        notes.push(
-            "--warm has no effect with --rerun-failed: each test runs in a process of its own"
-                .into(),
-        );
+    let cold_option = match &args.control {
+        control if control.rerun_failed.is_some() => Some("--rerun-failed"),
+        control if control.until_fail => Some("--until-fail"),
+        _ => request.policy.hunts_flaky_tests.then_some("--stress"),
+    };
+    if let Some(option) = cold_option
+        && args.settings.invocation.test262.warm.is_some()
+    {
+        notes.push(format!(
+            "--warm has no effect with {option}: each test runs in a process of its own"
+        ));
     }
     if args.download_data || args.download_data_only {
         notes.extend(how_to_fetch_data(&request.root(), &request.subject));

@@ -8,7 +8,7 @@ use std::num::NonZeroU32;
 
 use serde::{Deserialize, Serialize};
 
-use crate::untrusted::{SHORT, untrusted_text};
+use crate::untrusted::{LONG, SHORT, untrusted_lines, untrusted_text};
 use crate::{Arg, Output, Recipe};
 
 /// The beginning of each answer.
@@ -35,11 +35,11 @@ pub enum WarmError {
     #[error("was stopped")]
     Stopped,
     /// The process has ended, after this output.
-    #[error("ended before its answer: {0}")]
-    Ended(String),
+    #[error("ended with {} before its answer. {}", .0.exit, describe_end(.0))]
+    Ended(Box<Output>),
     /// The test has exceeded its time limit, or the answer is stuck in a buffer.
     #[error("did not answer in time")]
-    TimedOut,
+    TimedOut(Box<Output>),
     /// The output has exceeded its limit.
     #[error("printed too much")]
     Flooded,
@@ -97,6 +97,18 @@ pub fn end_problem(end: &Output) -> Option<String> {
         return Some(format!("ended with {} after its tests: {said}", end.exit));
     }
     answer_start(&end.stdout.bytes).map(|_| "answered once more after its last test".into())
+}
+
+/// Quotes the beginning of what an engine has printed last, which is where a crash is described.
+pub fn describe_end(end: &Output) -> String {
+    let printed = [end.stderr.bytes.trim_ascii(), end.stdout.bytes.trim_ascii()].join(&b'\n');
+    match printed.trim_ascii() {
+        [] => "It printed nothing.".into(),
+        printed => format!(
+            "It printed:\n  {}",
+            untrusted_lines(printed, 2 * LONG).replace('\n', "\n  ")
+        ),
+    }
 }
 
 fn answer_start(stdout: &[u8]) -> Option<usize> {

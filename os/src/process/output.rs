@@ -96,9 +96,9 @@ impl KeptOutput {
 
 /// What a stream is read from.
 pub(super) enum OutputSource {
-    /// A pipe, or our side of a terminal. Poll says when to read it.
+    /// A pipe, or our side of a terminal. Poll says when to read it. That of a resident process serves many tests.
     #[cfg(unix)]
-    Pipe(OwnedFd),
+    Pipe(Arc<OwnedFd>),
     /// A file that the process writes. It is read from time to time.
     File(File),
     /// Nothing, or nothing more. On Windows, the worker [adds](Stream::add) what its threads read from a pipe.
@@ -325,7 +325,7 @@ mod tests {
         writer.write_all(b"abcdefgh").unwrap();
         let mut long = Vec::new();
         let mut read = |bytes: &[u8]| long.extend_from_slice(bytes);
-        let mut stream = Stream::new(OutputSource::Pipe(reader.into()), 5, &mut read);
+        let mut stream = Stream::new(OutputSource::Pipe(Arc::new(reader.into())), 5, &mut read);
         let mut buffer = [0; 3];
         assert_eq!(
             [(); 4].map(|()| stream.read(&mut buffer)),

@@ -301,20 +301,55 @@ option_group! {
 
         /// Save time by running up to N tests in one process of the engine, each with a new global object. A test that
         /// does not end as expected there runs again in a process of its own [default N: 500].
-        #[arg(long, value_name = "N",
-              value_parser = count, require_equals = true, num_args = 0..=1, default_missing_value = "500")]
-        pub warm: Option<NonZeroU32> [typed_only],
+        #[arg(long, value_name = "N", overrides_with = "no_warm",
+              value_parser = warm_tests, require_equals = true, num_args = 0..=1, default_missing_value = "500")]
+        pub warm: Option<Warm> [clears "no-warm"],
+
+        /// Run each test in a process of its own, even if runner.toml sets `warm`.
+        #[arg(long, overrides_with = "warm")]
+        pub no_warm: bool [clears "warm"],
 
         /// With --warm, the percentage of passes and known failures to run again in a process of their own. If one of
         /// them ends otherwise there, all further tests get their own process [default: 1].
-        #[arg(long, value_name = "PERCENT", requires = "warm", value_parser = percentage)]
-        pub warm_check: Option<f64> [typed_only],
+        #[arg(long, value_name = "PERCENT", value_parser = percentage)]
+        pub warm_check: Option<f64>,
+
+        /// With --warm, a test or a directory of tests that gets a process of its own. Can be repeated.
+        #[arg(long, value_name = "TEST")]
+        pub always_cold: Vec<String> [append],
     }
 }
 
-fn count(text: &str) -> Result<NonZeroU32, &'static str> {
-    text.parse()
-        .map_err(|_| "expected a number of tests, at least 1")
+/// The value of `warm`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(feature = "schemas", derive(schemars::JsonSchema))]
+#[serde(
+    untagged,
+    expecting = "true, false, or a number of tests that is at least 1"
+)]
+pub enum Warm {
+    /// On with the default number of tests, or off.
+    Enabled(bool),
+    /// The number of tests for one process.
+    Tests(NonZeroU32),
+}
+
+impl Test262Options {
+    /// Returns the number of tests for one warm engine, or `None` if tests run cold.
+    pub fn warm_tests(&self) -> Option<NonZeroU32> {
+        match self.warm? {
+            Warm::Enabled(true) => NonZeroU32::new(500),
+            Warm::Enabled(false) => None,
+            Warm::Tests(count) => Some(count),
+        }
+    }
+}
+
+fn warm_tests(text: &str) -> Result<Warm, &'static str> {
+    let count = text
+        .parse()
+        .map_err(|_| "expected a number of tests, at least 1")?;
+    Ok(Warm::Tests(count))
 }
 
 fn percentage(text: &str) -> Result<f64, &'static str> {

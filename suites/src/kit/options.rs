@@ -284,6 +284,8 @@ pub struct Warming {
     /// An option that writes the verdicts to a file on which others rely. Tests may then share a process only if each
     /// gets a new runtime.
     pub published_by: Option<&'static str>,
+    /// Whether the command line asks for it. A default from a configuration file is dropped silently where it cannot apply.
+    pub is_typed: bool,
     checked: f64,
     ended: Arc<AtomicBool>,
 }
@@ -294,6 +296,7 @@ impl Warming {
         Self {
             tests,
             published_by: None,
+            is_typed: false,
             checked,
             ended: Arc::default(),
         }

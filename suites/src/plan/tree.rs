@@ -111,7 +111,8 @@ impl Tree {
 
     /// Returns all selected tests including skipped ones, in the order they start.
     pub fn listing(&self) -> impl Iterator<Item = Listed> + Send {
-        if self.run.options.lists {
+        // Warm tests are so short that parsing their frontmatter again on each thread would be a large part of the run.
+        if self.run.options.lists || self.run.options.warm.is_some() {
             self.read_ahead();
         }
         self.tests().flat_map(Test::listed).map(Instance::listed)

@@ -316,7 +316,8 @@ impl Test262Prepared {
     fn warm(&self, context: &CaseContext<'_>) -> Option<Box<WarmRun>> {
         let warming = self.suite.run.options.warm.as_ref()?;
         let has_own_flags = !context.status_flags.is_empty() || !context.variant_flags.is_empty();
-        if warming.has_ended() || has_own_flags {
+        let is_always_cold = self.suite.always_cold.takes(&context.name.name, |_| {});
+        if warming.has_ended() || has_own_flags || is_always_cold {
             return None;
         }
         let (host_args, recipe) = self.source.warm_half(&self.suite.host, context.strict)?;

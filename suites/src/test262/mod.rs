@@ -19,7 +19,7 @@ use flotilla_os::ReadRoot;
 use suite::{TESTS, Test262Suite};
 
 use crate::expectations::StatusFile;
-use crate::files::select::{Pattern, Selector};
+use crate::files::select::{NameFilter, Pattern, Selector};
 use crate::files::{entries, read_text_if_there};
 use crate::kind::{Candidate, Loader, Opened, Opening, RunFacts, Typed};
 use crate::kit::error::{HostError, OpenError};
@@ -114,13 +114,18 @@ impl Test262Loader {
         let (host, note) = host_of(run)?;
         let mut warnings = Vec::from_iter(note);
         if let Some(warming) = &run.options.warm
-            && let Some(why) = why_not_warm(warming, &host, &program)?
+            && let Some(why) = why_not_warm(warming, &host, &program).transpose()
         {
             warming.end();
-            warnings.push(why);
+            if warming.is_typed {
+                warnings.push(why?);
+            }
         }
+        let always_cold = run.options.test262.always_cold.iter();
+        let always_cold = Vec::from_iter(always_cold.map(|text| self.selector(text)));
         let suite = Test262Suite {
             host,
+            always_cold: NameFilter::new(always_cold.iter().enumerate()),
             features: FeatureFilter::read(&self.checkout, &run.options.test262.features)?,
             program,
             ahead: Default::default(),

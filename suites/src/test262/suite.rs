@@ -34,6 +34,8 @@ pub struct Test262Suite {
     pub host: Host,
     /// The features whose tests run.
     pub features: FeatureFilter,
+    /// The tests that the user keeps out of warm engines.
+    pub always_cold: NameFilter,
     /// The program that runs the tests.
     pub program: Program,
     /// What a listing has read in advance.

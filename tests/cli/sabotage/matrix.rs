@@ -91,6 +91,27 @@ const FAULTS: [Fault; 16] = [
     ),
 ];
 
+/// The faults that a second run of the test does not meet. They strike in a warm engine only: at once, or in its second test.
+#[rustfmt::skip]
+const RARE_FAULTS: [Fault; 6] = [
+    fault("a wrong result, once", ["sum = (a, b) => globalThis.hasMet !== undefined ? 5 : a + b;", ""], "sum", "Test262Error"),
+    fault("a hang, once", ["sum = (a, b) => { while (globalThis.hasMet !== undefined); return a + b; };", ""], "sum", "TIMEOUT"),
+    fault("a silent exit, once", ["sum = (a, b) => globalThis.hasMet !== undefined ? quit(0) : a + b;", ""], "sum", "exit code 0"),
+    fault("a wrong result in a later test", ["var calls = 0; sum = (a, b) => calls++ ? 5 : a + b;", ""], "sum*", "Test262Error"),
+    fault(
+        "a segfault in a later test",
+        ["var calls = 0; sum = (a, b) => calls++ ? quit(86) : a + b;", "[ $code = 86 ] && kill -SEGV $$"],
+        "sum*",
+        "SIGSEGV",
+    ),
+    fault(
+        "a sanitizer's report in a later test",
+        ["var calls = 0; sum = (a, b) => calls++ ? quit(86) : a + b;", r"[ $code = 86 ] && printf '==1==ERROR: AddressSanitizer: heap-use-after-free on 0x1\n    #0 0x1 in f a.c:1\n' >&2 && code=1"],
+        "sum*",
+        "heap-use-after-free",
+    ),
+];
+
 /// The faults of the column for WPT. Its one file has a known failure, which must hide none of them.
 #[rustfmt::skip]
 const WPT_FAULTS: [Fault; 11] = [
@@ -197,6 +218,10 @@ fn rows(project: &Project) -> Vec<(Fault, String)> {
 
 /// Checks a column. `run` gets the words that select tests, after the engine has got its fault.
 fn check(project: &Project, run: impl Fn(&[&str]) -> Ended) {
+    check_rows(project, rows(project), run);
+}
+
+fn check_rows(project: &Project, rows: Vec<(Fault, String)>, run: impl Fn(&[&str]) -> Ended) {
     let healthy = run(&[]);
     let colours = healthy.colours(project);
     assert!(
@@ -206,7 +231,7 @@ fn check(project: &Project, run: impl Fn(&[&str]) -> Ended) {
     );
 
     let mut wrong = Vec::new();
-    for (fault, test) in rows(project) {
+    for (fault, test) in rows {
         project.build(ENGINE, fault.defect);
         let timeout = if fault.words == "TIMEOUT" { "1" } else { "60" };
         let ended = run(&[&test, "--timeout", timeout]);
@@ -319,6 +344,26 @@ fn warm_with_failures_that_count() {
     let options = [&KNOWN[..], &["--warm=4", "--warm-check=0", "--no-history"]].concat();
     support::says(&project.run(&options), 0, &["; 4 warm"]);
     check_with(&project, &options);
+}
+
+#[test]
+fn warm_with_rare_faults() {
+    let project = Project::new();
+    project.tree.file("host.toml", THOROUGH_HOST);
+    project.test("sum-again", "flags: [noStrict]", "assert(sum(1, 1) === 2);");
+    let options = [
+        "--warm",
+        "--warm-check=0",
+        "--no-history",
+        "--flaky=fail",
+        "-j1",
+    ];
+    let rows = RARE_FAULTS.map(|fault| (fault, format!("language/{}", fault.test)));
+    check_rows(&project, rows.into(), |tests| {
+        project
+            .run(&[tests, &REPORTS, &KNOWN, &options].concat())
+            .into()
+    });
 }
 
 #[test]

@@ -19,7 +19,7 @@ use flotilla_messages::inputs::Digest;
 use flotilla_messages::judge::MAX_DIFFERENCE;
 use flotilla_messages::output::MAX_LEFT_BEHIND;
 use flotilla_messages::port::work::{
-    MAX_LEASES, RemoteEnding, RemoteLease, RemoteNews, Share, WorkMessage,
+    JudgedRun, MAX_LEASES, RemoteEnding, RemoteLease, RemoteNews, Share, WorkMessage,
 };
 use flotilla_messages::untrusted::{LONG, NAME, untrusted_lines, untrusted_text};
 use flotilla_messages::wire::Farewell;
@@ -647,6 +647,32 @@ fn sendable(made: Made) -> Result<(Box<TestCase>, usize), LeaseResult> {
     Ok((case, size))
 }
 
+/// Bounds what a peer has sent about a test, and makes it safe to show.
+fn sanitize(run: &mut JudgedRun, output_cap: usize) {
+    run.output.stdout.cut_to(output_cap);
+    run.output.stderr.cut_to(output_cap);
+    // The judge's texts come from the peer, too.
+    run.judgement.why = run
+        .judgement
+        .why
+        .take()
+        .map(|why| untrusted_lines(why, LONG));
+    run.difference = run
+        .difference
+        .take()
+        .map(|text| untrusted_lines(text, MAX_DIFFERENCE + LONG));
+    if let Some(diagnosis) = &mut run.output.diagnosis {
+        diagnosis.distrust();
+        if let Some(warm) = &mut diagnosis.warm_attempt {
+            sanitize(warm, output_cap);
+        }
+    }
+    run.output.left_behind.truncate(MAX_LEFT_BEHIND);
+    for left in &mut run.output.left_behind {
+        left.name = untrusted_text(&left.name, NAME);
+    }
+}
+
 /// Converts a peer's answer about a test to a lease result.
 fn lease_result(
     case: Box<TestCase>,
@@ -656,20 +682,7 @@ fn lease_result(
 ) -> LeaseResult {
     match ending {
         RemoteEnding::Judged(mut run) => {
-            run.output.stdout.cut_to(output_cap);
-            run.output.stderr.cut_to(output_cap);
-            // The judge's texts come from the peer, too.
-            run.judgement.why = run.judgement.why.map(|why| untrusted_lines(why, LONG));
-            run.difference = run
-                .difference
-                .map(|text| untrusted_lines(text, MAX_DIFFERENCE + LONG));
-            if let Some(diagnosis) = &mut run.output.diagnosis {
-                diagnosis.distrust();
-            }
-            run.output.left_behind.truncate(MAX_LEFT_BEHIND);
-            for left in &mut run.output.left_behind {
-                left.name = untrusted_text(&left.name, NAME);
-            }
+            sanitize(&mut run, output_cap);
             LeaseResult::Judged(Box::new(Judged::new(*case, run)))
         }
         RemoteEnding::Failed { outcome, reason } => {

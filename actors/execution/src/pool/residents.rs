@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::sync::{Mutex, MutexGuard};
 
-use flotilla_messages::{Program, TestCase};
+use flotilla_messages::{Program, Recipe, TestCase};
 use flotilla_os::process::{HAS_FORK_SERVER, Launch, Launcher, Resident};
 
 /// The number of tests after which a fork server is replaced: it cannot free what it has prepared, and each fork copies
@@ -17,10 +17,17 @@ pub(super) const FORKS_PER_SERVER: u32 = 256;
 /// If this number of processes have failed before any has completed a test, no more of that kind are started.
 const MAX_FAILURES: u32 = 5;
 
+/// A process that waits for its next test.
+pub(super) struct Kept {
+    pub(super) process: Resident,
+    /// The tests that a warm engine has run.
+    pub(super) tests: Vec<Recipe>,
+}
+
 /// The resident processes of one kind, at most one for each slot.
 #[derive(Default)]
 pub(super) struct Residents {
-    kept: Mutex<BTreeMap<usize, Resident>>,
+    kept: Mutex<BTreeMap<usize, Kept>>,
     /// The number of processes that failed while none had completed a test.
     failures: AtomicU32,
     /// Whether a process has completed a test. A failure is then the fault of its test.
@@ -28,22 +35,25 @@ pub(super) struct Residents {
 }
 
 impl Residents {
-    /// Calls `work` with a process for `launch`, which is replaced after `max_tests` tests. Returns `None` if no process is
-    /// available. If `work` fails, the process is ended.
+    /// Calls `work` with the process that was [taken](Self::take) from a slot, or else with a new one for `launch`. Returns `None` if
+    /// no process is available. The slot keeps the process, unless `work` fails.
     pub(super) fn with<T, E>(
         &self,
         slot: usize,
+        kept: Option<Kept>,
         launcher: &Launcher,
         launch: Launch<'_>,
-        max_tests: u32,
-        work: impl FnOnce(&mut Resident) -> Result<T, E>,
+        work: impl FnOnce(&mut Kept) -> Result<T, E>,
     ) -> Option<Result<T, E>> {
         if !self.are_used() {
             return None;
         }
-        let resident = match self.take(slot) {
-            Some(kept) if kept.fits(launch, max_tests) => Ok(kept),
-            _ => Resident::start(launcher, launch),
+        let resident = match kept {
+            Some(kept) => Ok(kept),
+            None => Resident::start(launcher, launch).map(|process| Kept {
+                process,
+                tests: Vec::new(),
+            }),
         };
         let result = match resident {
             Ok(mut resident) => {
@@ -67,32 +77,13 @@ impl Residents {
     }
 
     /// Takes the process of a slot.
-    pub(super) fn take(&self, slot: usize) -> Option<Resident> {
+    pub(super) fn take(&self, slot: usize) -> Option<Kept> {
         self.kept().remove(&slot)
     }
 
-    /// Takes the process of a slot if [`Self::with`] would replace it.
-    pub(super) fn take_spent(
-        &self,
-        slot: usize,
-        launch: Launch<'_>,
-        max_tests: u32,
-    ) -> Option<Resident> {
-        let mut kept = self.kept();
-        if kept.get(&slot)?.fits(launch, max_tests) {
-            return None;
-        }
-        kept.remove(&slot)
-    }
-
     /// Takes a process that runs no test.
-    pub(super) fn take_idle(&self) -> Option<Resident> {
+    pub(super) fn take_idle(&self) -> Option<Kept> {
         self.kept().pop_first().map(|(_, resident)| resident)
-    }
-
-    /// Whether a slot has a process that waits for its next test.
-    pub(super) fn has_one(&self, slot: usize) -> bool {
-        self.kept().contains_key(&slot)
     }
 
     /// Whether any process runs no test.
@@ -110,7 +101,7 @@ impl Residents {
         self.kept().clear();
     }
 
-    fn kept(&self) -> MutexGuard<'_, BTreeMap<usize, Resident>> {
+    fn kept(&self) -> MutexGuard<'_, BTreeMap<usize, Kept>> {
         flotilla_os::lock(&self.kept)
     }
 }

@@ -9,7 +9,7 @@ use flotilla_judge::RegexCache;
 use flotilla_messages::TestCase;
 use flotilla_os::process::Worker;
 
-use super::attempt::{Attempt, WarmSlot};
+use super::attempt::Attempt;
 use super::control::{Control, LeasedTest, QueuedTest};
 use super::scratch_dir::ScratchDir;
 use crate::executor::{
@@ -40,7 +40,7 @@ struct Tools {
     worker: Worker,
     scratch_dir: ScratchDir,
     regexes: RegexCache,
-    warm: WarmSlot,
+    warm_doubt: Option<String>,
 }
 
 impl ProcessRunner {
@@ -136,7 +136,7 @@ impl ProcessRunner {
                 worker: &mut tools.worker,
                 scratch_dir: &mut tools.scratch_dir,
                 regexes: &tools.regexes,
-                warm: &mut tools.warm,
+                warm_doubt: &mut tools.warm_doubt,
                 serial_lock: &mut serial_lock,
                 started: Some(&mut started),
             };
@@ -172,7 +172,7 @@ impl ProcessRunner {
                 worker: Worker::new()?.measuring(setup.exec.memory),
                 scratch_dir: ScratchDir::new(&setup.scratch, self.slot),
                 regexes: RegexCache::default(),
-                warm: WarmSlot::default(),
+                warm_doubt: None,
             },
         };
         Ok(self.tools.insert(tools))

@@ -140,6 +140,11 @@ impl ScratchDir {
         }
     }
 
+    /// Returns the path at which [`Self::put`] writes.
+    pub(super) fn compiled_path(&self) -> PathBuf {
+        self.dir.join(NAME)
+    }
+
     /// Puts the file of a test together, if it has a recipe, and returns its path.
     pub(super) fn compile(
         &mut self,
@@ -169,7 +174,7 @@ impl ScratchDir {
             }
         };
         let Assembled { file, harness } = recipe.assemble(root, read)?;
-        let path = self.dir.join(NAME);
+        let path = self.compiled_path();
         match self
             .write(&path, &file, harness.as_deref())
             .and_then(|()| self.lay_beside(recipe, root))

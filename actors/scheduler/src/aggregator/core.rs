@@ -1,9 +1,9 @@
 //! Turns attempts into counts and events.
 
+use std::collections::HashMap;
 use std::time::Instant;
 
 use flotilla_execution::executor::LeaseResult;
-use flotilla_messages::untrusted::{LONG, untrusted_text};
 use flotilla_messages::{
     Asked, Captured, CaseId, Counts, Event, EventKind, ExitCode, InfraError, Moment, Omission,
     Outcome, Progress, RunEnd, RunStatus, StopReason, Summary, TestReport,
@@ -33,6 +33,8 @@ pub struct AggregatorCore {
     cause: Option<String>,
     skipped: u64,
     infra_errors: Vec<InfraError>,
+    /// The warm attempts of tests that have no verdict yet.
+    warm_attempts: HashMap<CaseId, Vec<Attempt>>,
     done: bool,
 }
 
@@ -48,6 +50,7 @@ impl AggregatorCore {
             cause: None,
             skipped: 0,
             infra_errors: Vec::new(),
+            warm_attempts: HashMap::new(),
             done: false,
         }
     }
@@ -82,7 +85,10 @@ impl AggregatorCore {
                 refuted,
             } => {
                 if let Some(mut report) = report(test, attempt) {
-                    report.earlier = earlier
+                    let mut attempts = self.warm_attempts.remove(&test).unwrap_or_default();
+                    attempts.extend(earlier);
+                    attempts.sort_by_key(|attempt| attempt.number);
+                    report.earlier = attempts
                         .into_iter()
                         .filter_map(|attempt| self::report(test, attempt))
                         .collect();
@@ -91,6 +97,17 @@ impl AggregatorCore {
                         .map(Box::new);
                     self.verdict(now, report, events);
                 }
+            }
+            AggregatorMsg::WarmAttempt { test, attempt } => {
+                self.warm_attempts.entry(test).or_default().push(attempt);
+            }
+            AggregatorMsg::WarmDoubt(doubt) => {
+                let summary = doubt.lines().next().unwrap_or_default();
+                self.policy.omissions.push(Omission {
+                    reason: format!("proof of the warm verdicts; run with --no-warm ({summary})"),
+                    exit_code: ExitCode::Broken,
+                });
+                events.push(self.progress.event(now, EventKind::Notice(doubt)));
             }
             AggregatorMsg::ShowRunning(outputs) => {
                 let running = self.progress.outputs(outputs);
@@ -168,7 +185,6 @@ impl AggregatorCore {
 
     fn verdict(&mut self, now: Moment, mut report: TestReport, events: &mut Vec<Event>) {
         self.last_verdict = now.instant;
-        self.policy.omissions.extend(doubt_of_warm_results(&report));
         report.fails_as_flaky = self.policy.flaky_fails && report.flaky();
         if report.as_expected
             && !report.flaky()
@@ -204,28 +220,6 @@ impl AggregatorCore {
                 .event(now, EventKind::Finished(Box::new(report))),
         );
     }
-}
-
-/// Returns what a run lacks if a result tells of a warm engine that cannot be trusted, such as one that has crashed at its
-/// end. It is not known which of that engine's tests is the cause, and all have their verdicts.
-fn doubt_of_warm_results(report: &TestReport) -> Option<Omission> {
-    let mut attempts = report.attempts().chain(report.refuted.as_deref());
-    let doubt = attempts.find_map(|attempt| {
-        attempt
-            .output
-            .as_ref()?
-            .diagnosis
-            .as_ref()?
-            .warm_doubt
-            .as_ref()
-    })?;
-    Some(Omission {
-        reason: format!(
-            "proof of the warm verdicts; run without --warm ({})",
-            untrusted_text(doubt, LONG)
-        ),
-        exit_code: ExitCode::Broken,
-    })
 }
 
 /// Builds the report of one attempt. `None` if the attempt gave no verdict.

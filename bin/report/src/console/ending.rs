@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use flotilla_messages::{
     Cases, Comparison, Event, EventKind, FlakyTest, PeerShare, Reporter, RunEnd, StopReason,
-    Summary, TestName, TestReport, Warmth,
+    Summary, TestName, TestReport,
 };
 
 use crate::record::Rerun;
@@ -48,8 +48,6 @@ pub struct Ending {
     changed: Vec<String>,
     /// The number of further such tests.
     more_changed: u64,
-    /// The line of the first test that ended as expected only in a warm engine.
-    refuted: Option<String>,
     /// The number of failures for each result of comparing them with the baseline.
     compared: BTreeMap<Comparison, u64>,
     /// The word that selected the tests, if it is only a part of their names.
@@ -81,7 +79,6 @@ impl Ending {
             leaks: Vec::new(),
             changed: Vec::new(),
             more_changed: 0,
-            refuted: None,
             compared: BTreeMap::new(),
             name_part: None,
             subtests: SubtestCounts::default(),
@@ -120,7 +117,6 @@ impl Ending {
         }
         lines.extend(self.without_verdict(end));
         lines.extend(places(end));
-        lines.extend(self.refuted.take());
         lines.extend(
             end.omissions
                 .iter()
@@ -254,13 +250,6 @@ impl Reporter for Ending {
             self.subtests.note(report);
             if let Some(comparison) = report.comparison() {
                 *self.compared.entry(comparison).or_default() += 1;
-            }
-            if self.refuted.is_none() && report.attempts().any(|it| it.has_warmth(Warmth::Refuted))
-            {
-                self.refuted = Some(format!(
-                    "Warm running was ended: {} ended as expected there, but not in a process of its own. Other warm verdicts may be wrong too.",
-                    report.name
-                ));
             }
             if let Some(note) = report.changed_note() {
                 if self.changed.len() < MAX_NAMED {

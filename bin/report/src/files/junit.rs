@@ -71,7 +71,7 @@ impl Junit {
         // that was requested.
         let is_failure = report.counts_as_failure();
         let shown = if is_failure {
-            report.attempts().next()
+            report.attempts().find(|attempt| !attempt.as_expected)
         } else {
             Some(report)
         };

@@ -172,9 +172,14 @@ fn options(request: &Request, root: &ReadRoot) -> Options {
 }
 
 fn warming(request: &Request) -> Option<Warming> {
+    // A cold rerun would hide the rare failure that such a run looks for.
+    if request.policy.hunts_flaky_tests {
+        return None;
+    }
     let options = &request.invocation.test262;
     let checked = options.warm_check.unwrap_or(CHECKED_PERCENT) / 100.0;
-    let mut warming = Warming::new(options.warm?, checked);
+    let mut warming = Warming::new(options.warm_tests()?, checked);
+    warming.is_typed = request.typed.iter().any(|key| key == "warm");
     let reports = &request.outputs.reports;
     if reports.write_expectations.is_some() {
         warming.published_by = Some("--write-expectations");

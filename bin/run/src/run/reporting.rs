@@ -5,7 +5,7 @@ use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use flotilla_messages::{Cases, Event, EventKind, Reporter, TestReport, Warmth};
+use flotilla_messages::{Cases, Event, EventKind, Reporter, TestReport};
 use flotilla_report::record::{Encoder, RunInfo};
 use flotilla_report::{Context, FailedFiles, ProgressStyle, ReportError, Rerun, Scorer};
 use flotilla_suites::{
@@ -272,8 +272,9 @@ impl Reporter for WarmGuard {
     fn event(&mut self, event: &Event) {
         if let EventKind::Finished(report) = &event.kind
             && report
-                .attempts()
-                .any(|attempt| attempt.has_warmth(Warmth::Refuted))
+                .earlier
+                .iter()
+                .any(|attempt| attempt.is_warm() && attempt.as_expected)
         {
             self.0.end();
         }
@@ -282,11 +283,9 @@ impl Reporter for WarmGuard {
             // The summary explains these.
             && end.summary.stopped.is_none()
             && !self.0.has_ended()
+            && self.0.is_typed
         {
-            notice!(
-                "runner: warning: --warm has saved nothing: no verdict is from a warm engine \
-                 (FLOTILLA_LOG=info shows the output of engines that ended early)"
-            );
+            notice!("runner: warning: --warm has saved nothing: no verdict is from a warm engine");
         }
     }
 }

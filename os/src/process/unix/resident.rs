@@ -11,11 +11,12 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::Child;
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use flotilla_messages::untrusted::{LONG, SHORT, untrusted_text};
+use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::warm::{WarmError, parse_answer};
-use flotilla_messages::{Captured, Exit, Output, Warmth};
+use flotilla_messages::{Captured, Exit, Output};
 use rustix::process::{Pid, Signal, kill_process_group};
 
 use super::worker::{Worker, drain, exit_from_status, read_ready, wait};
@@ -34,7 +35,7 @@ pub struct Resident {
     /// The process's standard input.
     pub(super) socket: UnixStream,
     /// The process's standard output and standard error.
-    pipes: [OwnedFd; 2],
+    pipes: [Arc<OwnedFd>; 2],
     command: (Vec<OsString>, BTreeMap<String, String>, Vec<String>),
     /// The number of tests that it was given.
     pub(super) tests: u32,
@@ -73,7 +74,7 @@ impl Resident {
         Ok(Self {
             child,
             socket,
-            pipes: [out.into(), err.into()],
+            pipes: [out, err].map(|pipe| Arc::new(pipe.into())),
             command,
             tests: 0,
             offset: RandomState::new().hash_one(0) as u32,
@@ -95,9 +96,8 @@ impl Resident {
         }
     }
 
-    pub(super) fn sources(&self) -> io::Result<[OutputSource; 2]> {
-        let [out, err] = &self.pipes;
-        Ok([out.try_clone()?, err.try_clone()?].map(OutputSource::Pipe))
+    pub(super) fn sources(&self) -> [OutputSource; 2] {
+        self.pipes.clone().map(OutputSource::Pipe)
     }
 }
 
@@ -134,13 +134,23 @@ impl Worker {
         limits: Limits,
         switch: &StopSwitch,
     ) -> Option<Output> {
-        let [out, err] = engine.sources().ok()?;
+        let [out, err] = engine.sources();
         let mut long_out = |_: &[u8]| {};
         let mut long_err = |_: &[u8]| {};
-        let mut streams = [
+        let streams = [
             Stream::new(out, limits.cap, &mut long_out),
             Stream::new(err, limits.cap, &mut long_err),
         ];
+        self.await_end(&mut engine, streams, limits, switch)
+    }
+
+    fn await_end(
+        &mut self,
+        engine: &mut Resident,
+        mut streams: [Stream<'_>; 2],
+        limits: Limits,
+        switch: &StopSwitch,
+    ) -> Option<Output> {
         engine.socket.shutdown(Shutdown::Write).ok()?;
         let until = Instant::now() + limits.timeout;
         let status = loop {
@@ -162,6 +172,7 @@ impl Worker {
         let [stdout, stderr] = streams.map(Stream::finish);
         Some(Output {
             exit: exit_from_status(status),
+            warm: true,
             stdout,
             stderr,
             ..Output::default()
@@ -170,12 +181,12 @@ impl Worker {
 
     fn answer(
         &mut self,
-        engine: &Resident,
+        engine: &mut Resident,
         file: &Path,
         limits: Limits,
         switch: &StopSwitch,
     ) -> Result<Output, WarmError> {
-        let [out, err] = engine.sources()?;
+        let [out, err] = engine.sources();
         let mut long_out = |_: &[u8]| {};
         let mut long_err = |_: &[u8]| {};
         let mut streams = [
@@ -199,8 +210,18 @@ impl Worker {
         let (_, begun) = clock.start(|| engine.ask(number, file))?;
         let age = || clock.now().saturating_duration_since(begun);
         while parse_answer(whole(&streams[0])?, number)?.is_none() {
-            let rest = limits.timeout.checked_sub(age());
-            let rest = rest.ok_or(WarmError::TimedOut)?;
+            let Some(rest) = limits.timeout.checked_sub(age()) else {
+                let [stdout, stderr] = streams.map(Stream::finish);
+                return Err(WarmError::TimedOut(Box::new(Output {
+                    exit: Exit::Signal(Signal::KILL.as_raw()),
+                    timed_out: true,
+                    stdout,
+                    stderr,
+                    duration: age(),
+                    warm: true,
+                    ..Output::default()
+                })));
+            };
             let ready = wait(Some(end), switch, &streams, Some(rest)).map_err(io::Error::from)?;
             if ready.switch && switch.stage() > StopStage::Run {
                 return Err(WarmError::Stopped);
@@ -210,9 +231,12 @@ impl Worker {
                 if parse_answer(whole(&streams[0])?, number)?.is_some() {
                     break;
                 }
-                let printed: Vec<_> = streams.iter().filter_map(Stream::whole).collect();
-                let printed = untrusted_text(printed.concat().trim_ascii(), LONG);
-                return Err(WarmError::Ended(printed));
+                let output = self.await_end(engine, streams, limits, switch);
+                return Err(match output {
+                    Some(output) => WarmError::Ended(Box::new(output)),
+                    None if switch.stage() > StopStage::Run => WarmError::Stopped,
+                    None => io::Error::from(ErrorKind::BrokenPipe).into(),
+                });
             }
             read_ready(&mut streams, ready.streams, &mut self.buffer);
             whole(&streams[1])?;
@@ -228,7 +252,7 @@ impl Worker {
             stderr: Captured::whole(whole(&streams[1])?),
             duration,
             started: Some(started),
-            warmth: Some(Warmth::Warm),
+            warm: true,
             ..Output::default()
         })
     }

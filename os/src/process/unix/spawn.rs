@@ -8,6 +8,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
+use std::sync::Arc;
 
 use nix::spawn::{PosixSpawnAttr, PosixSpawnFileActions, PosixSpawnFlags, posix_spawn};
 use nix::sys::signal::SigSet;
@@ -62,7 +63,7 @@ impl<'a> Starter<'a, '_> {
     pub(super) fn connect(&mut self, null: &File) -> io::Result<[OutputSource; 2]> {
         match self {
             Self::Spawn(spawner) => spawner.connect(null),
-            Self::Fork { server, .. } => server.sources(),
+            Self::Fork { server, .. } => Ok(server.sources()),
         }
     }
 
@@ -130,7 +131,7 @@ impl<'a> Spawner<'a> {
                     .stdin(theirs.try_clone()?)
                     .stdout(theirs.try_clone()?)
                     .stderr(theirs);
-                return Ok([OutputSource::Pipe(ours), OutputSource::Ended]);
+                return Ok([OutputSource::Pipe(Arc::new(ours)), OutputSource::Ended]);
             }
         };
         if self.in_place.is_some() {
@@ -167,7 +168,7 @@ impl<'a> Spawner<'a> {
 
 fn pipe() -> io::Result<(OutputSource, OwnedFd)> {
     let (reader, writer) = io::pipe()?;
-    Ok((OutputSource::Pipe(reader.into()), writer.into()))
+    Ok((OutputSource::Pipe(Arc::new(reader.into())), writer.into()))
 }
 
 /// Creates a file at `path` and removes its name.

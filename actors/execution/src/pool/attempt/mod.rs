@@ -11,7 +11,6 @@ use flotilla_messages::{Outcome, Service, SetupCommand, TestCase};
 use flotilla_os::process::{Ended, Launch, Limits, SerialLock, StopSwitch, Worker};
 
 use self::diagnosis::Diagnoser;
-pub(super) use self::warm::WarmSlot;
 use super::control::{Control, Setup};
 use super::evidence::{RunEvidence, expected_output};
 use super::permits::Permits;
@@ -41,7 +40,8 @@ pub(super) struct Attempt<'a> {
     pub(super) started: Option<&'a mut dyn FnMut(&TestCase)>,
     /// Is called if the test passes and is then run on the baseline as well.
     pub(super) baseline_tried: &'a dyn Fn(BaselineTrial),
-    pub(super) warm: &'a mut WarmSlot,
+    /// Why the results of a warm engine are doubtful. The next result of the slot takes this along.
+    pub(super) warm_doubt: &'a mut Option<String>,
 }
 
 impl<'a> Attempt<'a> {

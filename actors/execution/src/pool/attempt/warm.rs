@@ -1,18 +1,21 @@
 //! Runs a test in a [warm engine](flotilla_messages::warm), and decides whether that result counts.
 //!
 //! Earlier tests may have left their traces in the engine. So a warm result counts only if it is a pass or a plain
-//! failure that was expected. Each surprise runs again in a process of its own, and so does a sample of the rest.
+//! failure that was expected. Every other test runs again in a process of its own, and so does a sample of the rest. If the
+//! two runs disagree, the warm one is kept as evidence.
 
+use std::io;
 use std::time::Duration;
 
 use flotilla_judge::{Judging, shows_cause};
 use flotilla_messages::port::work::JudgedRun;
-use flotilla_messages::warm::{WarmError, end_problem};
-use flotilla_messages::{Outcome, Output, Recipe, TestCase, WarmRun, Warmth};
+use flotilla_messages::warm::{WarmError, describe_end, end_problem};
+use flotilla_messages::{Judge, Outcome, Output, Recipe, TestCase, WarmRun};
 use flotilla_os::process::{Launch, Limits, Resident};
 
 use super::Attempt;
 use crate::executor::{Judged, LeaseResult};
+use crate::pool::residents::Kept;
 
 /// A test that takes longer in a warm engine, or prints more, runs in a process of its own. With the test's own time
 /// limit, a hang would cost that twice.
@@ -24,14 +27,32 @@ const LIMITS: Limits = Limits {
 };
 /// If no test comes for so long, the run may have no more for this machine.
 const LAST_TEST_PATIENCE: Duration = Duration::from_millis(200);
+/// A test has hung in a warm engine if it needs at most this fraction of the timeout when it runs cold. Otherwise it may just
+/// be slow.
+const HANG_FACTOR: u32 = 4;
+/// The most tests that the report about an engine lists.
+const MAX_LISTED: usize = 20;
 
-/// What a slot knows about its warm engine.
-#[derive(Default)]
-pub struct WarmSlot {
-    /// The tests that the engine has run since it started.
-    tests: Vec<Recipe>,
-    /// Why the results of an engine are doubtful. The next result of the slot takes this along.
-    doubt: Option<String>,
+/// Describes the tests that an engine has run, with the last ones on lines of their own.
+fn describe_tests(tests: &[Recipe]) -> String {
+    let mut files: Vec<&str> = tests.iter().filter_map(Recipe::test_file).collect();
+    files.dedup();
+    let last = &files[files.len().saturating_sub(MAX_LISTED)..];
+    match files.len() {
+        0 => "It had not finished any test.".into(),
+        count => format!(
+            "Files it had run: {count}, ending with\n  {}",
+            last.join("\n  ")
+        ),
+    }
+}
+
+/// How a test has ended in a warm engine.
+enum WarmResult {
+    /// The engine has answered, or has exceeded the timeout.
+    Judged(JudgedRun),
+    /// The engine has crashed or exited. An earlier test may be the cause, so this is not a result of the test yet.
+    EngineFailed { run: JudgedRun, tests: String },
 }
 
 impl Attempt<'_> {
@@ -40,26 +61,81 @@ impl Attempt<'_> {
         let Some(warm) = self.warm_run(&case) else {
             return self.run_cold(case, isolated);
         };
-        let expected = self.expected_warm_result(&case, warm);
-        let was_as_expected = expected.is_some();
-        if let Some(run) = expected
-            && !warm.checked
-        {
-            return LeaseResult::Judged(Box::new(Judged::new(case, run)));
+        match self.try_warm(&case, warm) {
+            None if self.switch.is_raised() => LeaseResult::Withdrawn,
+            None => self.run_cold(case, isolated),
+            Some(WarmResult::Judged(run))
+                if case.expectation.allows(run.judgement.outcome) && !warm.checked =>
+            {
+                LeaseResult::Judged(Box::new(Judged::new(case, run)))
+            }
+            Some(WarmResult::Judged(run)) => self.compare_with_cold(case, isolated, run),
+            Some(WarmResult::EngineFailed { run, tests }) => {
+                self.explain_by_cold(case, isolated, run, &tests)
+            }
         }
-        if self.switch.is_raised() {
-            return LeaseResult::Withdrawn;
-        }
+    }
+
+    /// Runs a test cold that has a warm result, and keeps that result if they disagree.
+    fn compare_with_cold(
+        &mut self,
+        case: TestCase,
+        isolated: bool,
+        warm: JudgedRun,
+    ) -> LeaseResult {
         let mut result = self.run_cold(case, isolated);
-        if was_as_expected
-            && let LeaseResult::Judged(judged) = &mut result
-            && !judged.case.expectation.allows(judged.run.judgement.outcome)
-        {
-            judged.run.output.warmth = Some(Warmth::Refuted);
-            let name = &judged.case.name;
-            self.distrust_engines(format!("a warm engine has hidden the outcome of {name}"));
+        let LeaseResult::Judged(cold) = &mut result else {
+            return result;
+        };
+        let expectation = &cold.case.expectation;
+        let was_expected = expectation.allows(warm.judgement.outcome);
+        let is_expected = expectation.allows(cold.run.judgement.outcome);
+        let is_only_slow =
+            warm.output.timed_out && cold.run.output.duration * HANG_FACTOR > warm.output.duration;
+        let is_same = warm.judgement.outcome == cold.run.judgement.outcome;
+        if is_same || is_only_slow || (was_expected && is_expected) {
+            return result;
         }
+        if was_expected {
+            let name = &cold.case.name;
+            self.distrust_engines(format!("{name} ended as expected only in a warm engine"));
+        }
+        cold.run.output.diagnosis_mut().warm_attempt = Some(warm);
         result
+    }
+
+    /// Runs the test cold at which a warm engine has failed. Unless it fails in the same way there, the engine is at fault.
+    fn explain_by_cold(
+        &mut self,
+        case: TestCase,
+        isolated: bool,
+        warm: JudgedRun,
+        tests: &str,
+    ) -> LeaseResult {
+        let mut result = self.run_cold(case.clone(), isolated);
+        if let LeaseResult::Judged(cold) = &mut result
+            && cold.run.judgement.outcome == warm.judgement.outcome
+            && cold.run.output.exit == warm.output.exit
+        {
+            if warm.judgement.outcome == Outcome::Crash {
+                cold.run.output.diagnosis_mut().warm_attempt = Some(warm);
+            }
+            return result;
+        }
+        let how = match (warm.judgement.outcome, &warm.judgement.why) {
+            (Outcome::Crash, Some(why)) => format!("crashed ({why})"),
+            _ => format!("ended with {}", warm.output.exit),
+        };
+        self.distrust_engines(format!(
+            "a warm engine {how} at {}, and that test alone does not explain it\n{tests}\n{}",
+            case.name,
+            describe_end(&warm.output)
+        ));
+        match result {
+            // Only a result can carry the report.
+            LeaseResult::Withdrawn => LeaseResult::Judged(Box::new(Judged::new(case, warm))),
+            result => result,
+        }
     }
 
     /// Adds to a result what has made a warm engine doubtful. If this test may be the last one, the idle engines end
@@ -71,7 +147,7 @@ impl Attempt<'_> {
                 self.retire(engine, &judged.case);
             }
         }
-        if let Some(doubt) = self.warm.doubt.take() {
+        if let Some(doubt) = self.warm_doubt.take() {
             judged.run.output.diagnosis_mut().warm_doubt = Some(doubt);
         }
     }
@@ -88,36 +164,51 @@ impl Attempt<'_> {
         case.warm.as_deref()
     }
 
-    /// Runs a test in a warm engine. Returns the result if it is as expected.
-    fn expected_warm_result(&mut self, case: &TestCase, warm: &WarmRun) -> Option<JudgedRun> {
+    /// Runs a test in a warm engine. Returns `None` if that says nothing about the test or the engine.
+    fn try_warm(&mut self, case: &TestCase, warm: &WarmRun) -> Option<WarmResult> {
         self.announce(case);
-        let mut output = self.warm_output(case, warm)?;
+        let (mut output, tests_of_ended) = self.warm_output(case, warm)?;
         if let Some(client) = &self.setup().client {
             client.rewrite(&mut output);
         }
         let judgement = Judging::new(&case.judge, None).judge(&output, self.regexes)?;
-        let is_expected = case.expectation.allows(judgement.outcome);
-        if !is_expected {
-            log::info!("{} is {} in a warm engine", case.name, judgement.outcome);
+        let outcome = judgement.outcome;
+        let lacks_cause =
+            outcome == Outcome::Fail && !shows_cause(&case.judge, &output, self.regexes);
+        let run = self.evidence(case).complete(output, judgement);
+        if let Some(tests) = tests_of_ended {
+            return Some(WarmResult::EngineFailed { run, tests });
         }
-        if judgement.outcome == Outcome::Fail && !shows_cause(&case.judge, &output, self.regexes) {
-            // After code 0, the rest of the test may still come, and would be taken for the next test's end.
-            if output.exit.success()
-                && let Some(engine) = self.control.engines.take(self.scratch_dir.slot())
-            {
+        if outcome == Outcome::Crash {
+            let mut tests = String::new();
+            if let Some(engine) = self.control.engines.take(self.scratch_dir.slot()) {
+                tests = describe_tests(&engine.tests);
                 self.retire(engine, case);
             }
-            return None;
+            return Some(WarmResult::EngineFailed { run, tests });
         }
-        is_expected.then(|| self.evidence(case).complete(output, judgement))
+        if !lacks_cause {
+            return Some(WarmResult::Judged(run));
+        }
+        // After code 0, the rest of the test may still come, and would be treated as the next test's end.
+        if run.output.exit.success()
+            && let Some(engine) = self.control.engines.take(self.scratch_dir.slot())
+        {
+            self.retire(engine, case);
+        }
+        // An engine need not report errors. It then proves neither a known failure nor the error of a negative test.
+        let is_negative =
+            matches!(&case.judge, Judge::Test262 { negative, .. } if negative.is_some());
+        let needs_cause = is_negative || case.expectation.allows(outcome);
+        (!needs_cause).then_some(WarmResult::Judged(run))
     }
 
-    /// Has the slot's engine run a test, and starts one if need be. Returns `None` if there is no answer.
-    fn warm_output(&mut self, case: &TestCase, warm: &WarmRun) -> Option<Output> {
+    /// Has the slot's engine run a test, and starts one if need be. If the engine has ended, the output comes with a
+    /// description of the tests that it had run.
+    fn warm_output(&mut self, case: &TestCase, warm: &WarmRun) -> Option<(Output, Option<String>)> {
         let setup = self.setup();
         let root = setup.launcher.root();
-        // If the file cannot be made, the run in a new process reports why.
-        let file = self.scratch_dir.put(&warm.recipe, root).ok()?;
+        let file = self.scratch_dir.compiled_path();
         let argv = case.argv_with(&warm.args, root, &setup.builtin, Some(&file));
         let marker = setup.run.value(self.lease);
         let launch = Launch::plain(&argv, &case.env, &case.unset_env, &marker);
@@ -127,81 +218,121 @@ impl Attempt<'_> {
         };
         let slot = self.scratch_dir.slot();
         let engines = &self.control.engines;
-        if let Some(spent) = engines.take_spent(slot, launch, warm.tests.get()) {
+        let mut kept = engines.take(slot);
+        if let Some(spent) = kept.take_if(|kept| !kept.process.fits(launch, warm.tests.get())) {
             self.retire(spent, case);
         }
-        if !engines.has_one(slot) {
-            self.warm.tests.clear();
+        // Only a new engine reads the program that serves the tests.
+        let mut recipe = Recipe {
+            parts: warm.recipe.parts.clone(),
+            beside: warm.recipe.beside.clone(),
+            harness: None,
+        };
+        if kept.is_none() {
+            recipe.harness.clone_from(&warm.recipe.harness);
         }
-        let run = |engine: &mut _| self.worker.run_warm(engine, &file, limits, self.switch);
-        let error = match engines.with(slot, &setup.launcher, launch, warm.tests.get(), run)? {
-            Ok(output) => {
-                self.warm.tests.push(warm.recipe.clone());
-                return Some(output);
+        // If the file cannot be made, the run in a new process reports why.
+        if self.scratch_dir.put(&recipe, root).is_err() {
+            self.retire(kept?, case);
+            return None;
+        }
+        let mut earlier = Vec::new();
+        let run = |engine: &mut Kept| {
+            let output = self
+                .worker
+                .run_warm(&mut engine.process, &file, limits, self.switch);
+            match output {
+                Ok(_) => engine.tests.push(recipe),
+                Err(_) => earlier = std::mem::take(&mut engine.tests),
             }
+            output
+        };
+        let error = match engines.with(slot, kept, &setup.launcher, launch, run)? {
+            Ok(output) => return Some((output, None)),
             Err(error) => error,
         };
         let event = format!("at {}, a warm engine {error}", case.name);
         if error.breaks_protocol() {
             self.distrust_engines(event);
-        } else {
-            log::info!("{event}");
-            self.prove_earlier_tests(launch, case);
+            return None;
         }
-        None
+        log::info!("{event}");
+        let tests = describe_tests(&earlier);
+        self.prove_earlier_tests(earlier, launch, case);
+        match error {
+            WarmError::Ended(output) => Some((*output, Some(tests))),
+            WarmError::TimedOut(output) => Some((*output, None)),
+            _ => None,
+        }
     }
 
-    /// Repeats the tests of an engine that a test has just cost this slot. That engine could not
-    /// [end by itself](Self::retire), so their results are not proved yet.
-    fn prove_earlier_tests(&mut self, launch: Launch<'_>, case: &TestCase) {
-        if self.warm.tests.is_empty() || self.switch.is_raised() {
+    /// Repeats the tests of an engine that was lost at `case`. That engine could not [end by itself](Self::retire), so their
+    /// results are not proved yet.
+    fn prove_earlier_tests(&mut self, tests: Vec<Recipe>, launch: Launch<'_>, case: &TestCase) {
+        if self.switch.is_raised() {
             return;
         }
-        match self.repeat_tests(launch) {
-            Ok(engine) => self.retire(engine, case),
-            Err(WarmError::Stopped) => {}
+        match self.repeat_tests(&tests, launch) {
+            Ok(Some(process)) => self.retire(Kept { process, tests }, case),
+            Ok(None) | Err(WarmError::Stopped) => {}
             Err(error) => self.distrust_engines(format!(
-                "when it repeated the tests before {}, a warm engine {error}",
-                case.name
+                "when it repeated the tests before {}, a warm engine {error}\n{}",
+                case.name,
+                describe_tests(&tests)
             )),
         }
     }
 
-    /// Returns a new engine that has run the same tests as the slot's last one.
-    fn repeat_tests(&mut self, launch: Launch<'_>) -> Result<Resident, WarmError> {
+    /// Returns a new engine that has run these tests, if there are any.
+    fn repeat_tests(
+        &mut self,
+        tests: &[Recipe],
+        launch: Launch<'_>,
+    ) -> Result<Option<Resident>, WarmError> {
         let launcher = &self.setup().launcher;
-        let mut engine = Resident::start(launcher, launch)?;
-        for recipe in std::mem::take(&mut self.warm.tests) {
-            let file = self.scratch_dir.put(&recipe, launcher.root());
-            let file = file.map_err(std::io::Error::other)?;
-            self.worker
-                .run_warm(&mut engine, &file, LIMITS, self.switch)?;
+        let mut engine = None;
+        for recipe in tests {
+            let file = self.scratch_dir.put(recipe, launcher.root());
+            let file = file.map_err(io::Error::other)?;
+            // The first recipe contains the program that the engine starts with.
+            let engine = match &mut engine {
+                Some(engine) => engine,
+                None => engine.insert(Resident::start(launcher, launch)?),
+            };
+            self.worker.run_warm(engine, &file, LIMITS, self.switch)?;
         }
         Ok(engine)
     }
 
     /// Lets a warm engine end by itself. Leaks and some corruption show only then, and a test that caused them would have
     /// crashed in a process of its own. `case` is any test of the suite.
-    fn retire(&mut self, engine: Resident, case: &TestCase) {
-        let Some(output) = self.worker.retire(engine, LIMITS, self.switch) else {
+    fn retire(&mut self, engine: Kept, case: &TestCase) {
+        let Some(output) = self.worker.retire(engine.process, LIMITS, self.switch) else {
             if !self.switch.is_raised() {
                 self.distrust_engines("a warm engine did not end with its input".into());
             }
             return;
         };
         let judgement = flotilla_judge::judge(&case.judge, &output, None);
-        if judgement.outcome == Outcome::Crash {
+        let printed = describe_end(&output);
+        let problem = if judgement.outcome == Outcome::Crash {
             let run = self.evidence(case).complete(output, judgement);
-            let why = run.judgement.why.unwrap_or_default();
-            self.distrust_engines(format!("a warm engine crashed at its end: {why}"));
+            format!(
+                "crashed at its end: {}",
+                run.judgement.why.unwrap_or_default()
+            )
         } else if let Some(problem) = end_problem(&output) {
-            self.distrust_engines(format!("a warm engine {problem}"));
-        }
+            problem
+        } else {
+            return;
+        };
+        let tests = describe_tests(&engine.tests);
+        self.distrust_engines(format!("a warm engine {problem}\n{tests}\n{printed}"));
     }
 
-    /// Notes why earlier warm results are doubtful. Each further test runs alone, where a fault is its own.
+    /// Records why earlier warm results are doubtful. All further tests run cold, where a failure is their own.
     fn distrust_engines(&mut self, why: String) {
-        self.warm.doubt = Some(self.for_client(why));
+        *self.warm_doubt = Some(self.for_client(why));
         self.control.engines.end();
     }
 }

@@ -78,6 +78,9 @@ impl Block {
             let attempts = report.attempts().map(|one| (&one.outcome, &one.place));
             notes.push(format!("Attempts: {}.", joined(attempts)));
         }
+        if attempt.is_warm() && report.flaky() {
+            notes.push("Failed only in a warm engine. If the test needs its own process, use --always-cold.".into());
+        }
         match attempt.comparison() {
             Some(comparison) => notes.push(format!("Baseline: {comparison}.")),
             None if report.as_expected => {}

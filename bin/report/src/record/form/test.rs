@@ -7,7 +7,7 @@ use flotilla_messages::{
     Arg, Captured, ChangedInputs, Comparison, Diagnosis, Exit, Expectation, Labels, LeftBehind,
     MarkedFlaky, Memory, Output, Part, PeerNews, PeerPart, Placement, Priority, ProcessSetup,
     Program, Recipe, RunningTest, SourceExcerpt, Stacks, Subtest, SubtestStatus, Subtests,
-    TestCase, TestName, TestReport, Times, Warmth, Why,
+    TestCase, TestName, TestReport, Times, Why,
 };
 
 use super::{
@@ -343,8 +343,6 @@ forms! {
         cached: bool,
         /// Whether it is from a warm engine.
         warm: bool,
-        /// Whether the test ended as expected in a warm engine, but not in this process.
-        refutes_warm: bool,
         /// The results below the test, if its suite has any.
         subtests: Option<SubtestsForm>,
         /// The source around the line that the reason of an unexpected failure names.
@@ -528,7 +526,7 @@ impl From<Output> for ProcessForm {
             left_behind,
             started,
             cached,
-            warmth,
+            warm,
             subtests,
             diagnosis,
         } = output;
@@ -536,7 +534,8 @@ impl From<Output> for ProcessForm {
             source,
             stacks,
             baseline,
-            // The end of the run has it.
+            // These have become an earlier attempt and a notice.
+            warm_attempt: _,
             warm_doubt: _,
         } = diagnosis.map(|boxed| *boxed).unwrap_or_default();
         let (exit_code, signal) = match exit {
@@ -556,8 +555,7 @@ impl From<Output> for ProcessForm {
             max_vms_bytes: memory.max_vms,
             left_behind: each(left_behind),
             cached,
-            warm: warmth == Some(Warmth::Warm),
-            refutes_warm: warmth == Some(Warmth::Refuted),
+            warm,
             subtests: subtests.map(|subtests| (*subtests).into()),
             source: source.map(Into::into),
             stacks: stacks.map(Into::into),
@@ -572,7 +570,7 @@ impl From<ProcessForm> for Output {
             source: form.source.map(Into::into),
             stacks: form.stacks.map(Into::into),
             baseline: form.baseline.and_then(|word| Comparison::from_word(&word)),
-            warm_doubt: None,
+            ..Diagnosis::default()
         };
         Self {
             exit: form
@@ -590,11 +588,7 @@ impl From<ProcessForm> for Output {
             },
             left_behind: each(form.left_behind),
             cached: form.cached,
-            warmth: match (form.warm, form.refutes_warm) {
-                (true, _) => Some(Warmth::Warm),
-                (_, true) => Some(Warmth::Refuted),
-                _ => None,
-            },
+            warm: form.warm,
             subtests: form.subtests.map(|subtests| Box::new(subtests.into())),
             started: form.started_us.map(time_of),
             diagnosis: (diagnosis != Diagnosis::default()).then(|| Box::new(diagnosis)),
