@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::port::work::JudgedRun;
 use crate::untrusted::untrusted_lines;
 
 /// The most characters in the text of [`Stacks`].
@@ -23,8 +22,6 @@ pub struct Diagnosis {
     pub stacks: Option<Stacks>,
     /// How the test does on the [`Baseline`].
     pub baseline: Option<Comparison>,
-    /// The run in a warm engine that came before this attempt, if it has crashed or has ended differently.
-    pub warm_attempt: Option<JudgedRun>,
     /// Why the results of a warm engine are doubtful, such as a crash at its end: a line, and then the details. This attempt
     /// only brings the news.
     pub warm_doubt: Option<String>,
@@ -49,10 +46,7 @@ impl Diagnosis {
     pub fn size(&self) -> usize {
         let source = self.source.as_ref().map_or(0, |source| source.text.len());
         let stacks = self.stacks.as_ref().map_or(0, |stacks| stacks.text.len());
-        let warm = self.warm_attempt.as_ref().map_or(0, |warm| {
-            warm.output.stdout.bytes.len() + warm.output.stderr.bytes.len()
-        });
-        source + stacks + warm + self.warm_doubt.as_ref().map_or(0, String::len)
+        source + stacks + self.warm_doubt.as_ref().map_or(0, String::len)
     }
 }
 

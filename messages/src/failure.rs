@@ -33,8 +33,8 @@ pub struct Symptoms {
     pub is_explained: bool,
     /// Whether the process crashed or aborted. Unless that is explained, only frames can show that it did so in the same place.
     pub is_crash: bool,
-    /// The functions at the top of a crash's stack; empty if they are not known.
-    pub frames: Vec<String>,
+    /// The functions at the top of a crash's stack, with `None` for one without a name; empty if they are not known.
+    pub frames: Vec<Option<String>>,
     /// The last lines of each stream that does not end with an error.
     pub last_lines: Vec<String>,
     /// Text that may or may not belong to the failure. A difference in it leaves the comparison open.
@@ -92,7 +92,10 @@ impl Symptoms {
         }
         // Stacks are taken of only some crashes, so their absence on one side is no difference.
         let have_frames = !self.frames.is_empty() && !other.frames.is_empty();
-        let frames_differ = have_frames && self.frames != other.frames;
+        // Only two names prove a difference: one build may lack the symbols that the other has.
+        let mut pairs = self.frames.iter().zip(&other.frames);
+        let frames_differ =
+            pairs.any(|pair| matches!(pair, (Some(one), Some(other)) if one != other));
         let last_lines_differ = self.last_lines != other.last_lines;
 
         // Only the best evidence that both have can prove a difference: messages, then frames, then the last lines.
@@ -101,6 +104,10 @@ impl Symptoms {
                 return Likeness::Different;
             }
             if !have_frames && (self.is_crash || other.is_crash) {
+                return Likeness::Unknown;
+            }
+            // Without a message, the named frames around an unnamed one are those of many different crashes.
+            if self.messages.is_empty() && self.frames.contains(&None) {
                 return Likeness::Unknown;
             }
         }
@@ -146,7 +153,9 @@ mod tests {
             (is_explained, is_crash, is_partial) in any::<(bool, bool, bool)>(),
         ) -> Failure {
             let symptoms = Symptoms {
-                messages, is_explained, is_crash, frames, last_lines, hints, is_partial, ..Symptoms::default()
+                messages, is_explained, is_crash, last_lines, hints, is_partial,
+                frames: frames.into_iter().map(Some).collect(),
+                ..Symptoms::default()
             };
             Failure { outcome, exit: Some(Exit::Code(1)), reason: String::new(), symptoms }
         }

@@ -330,6 +330,17 @@ pub struct InlineOutput {
     pub stderr: Option<String>,
     /// How they are compared.
     pub by: CompareBy,
+    /// Where the comments are.
+    pub origins: Box<CommentLines>,
+}
+
+/// For each expected line of a stream, the line of the test that has its comment.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CommentLines {
+    /// Those of standard output.
+    pub stdout: Vec<usize>,
+    /// Those of standard error.
+    pub stderr: Vec<usize>,
 }
 
 impl InlineOutput {

@@ -88,7 +88,7 @@ pub use output::{Captured, Exit, LeftBehind, Memory, Output};
 pub use pairing::{Label, MachineName};
 pub use place::Place;
 pub use progress::{Moment, Progress};
-pub use reason::{Reason, SourceLine};
+pub use reason::{Reason, SourceLine, is_vague};
 pub use recipe::{Part, Recipe, RecipeError};
 pub use run::{
     Asked, BuildHeader, Conclusion, Counts, ExitCode, FlakyTest, Forecast, InfraError, Omission,

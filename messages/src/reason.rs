@@ -38,7 +38,10 @@ impl Reason {
     fn parse_with_place(text: &str) -> Option<Self> {
         let (place, message) = text.split_once(": ")?;
         let (file, line) = place.rsplit_once(':')?;
-        if file.contains(char::is_whitespace) {
+        // A sentence may contain a place too. Blanks are part of the name only if it begins like a path.
+        if let Some((first_word, _)) = file.split_once(char::is_whitespace)
+            && !first_word.contains('/')
+        {
             return None;
         }
         let place = SourceLine {
@@ -66,6 +69,23 @@ impl Reason {
         };
         without_numbers(&without_values(&line))
     }
+}
+
+/// The words of messages that only compare two values, such as `expected <...> found <...>`.
+const COMPARING_WORDS: &str = "actual after assert assertionerror be but deep ends equal equals err assertion error \
+    expected fail failure false found got is line n of output samevalue stderr stdout strictly test the to true unexpected values";
+
+/// Whether a [cause](Reason::cause) says nothing without the values that were removed from it. Unrelated failures have such
+/// a text in common, so it must not group them.
+pub fn is_vague(cause: &str) -> bool {
+    let cause = cause.to_lowercase();
+    let mut words = cause.split(|char: char| !char.is_alphabetic());
+    let is_comparing = |word| {
+        COMPARING_WORDS
+            .split_whitespace()
+            .any(|known| known == word)
+    };
+    words.all(|word| word.is_empty() || is_comparing(word))
 }
 
 impl fmt::Display for Reason {
@@ -158,10 +178,34 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_comparison_without_its_values_is_no_cause() {
+        for (message, expected) in [
+            ("expected <1> found <2>", true),
+            (
+                "Test262Error: #1: Expected SameValue(«1», «2») to be true",
+                true,
+            ),
+            (r#"line 3 of the output is "a", expected "b""#, true),
+            ("assert_equals: expected 1 but got 2", true),
+            ("Expected a TypeError to be thrown", false),
+            (r#"ReferenceError: "Temporal" is not defined"#, false),
+            ("ended with exit code 1", false),
+        ] {
+            assert_eq!(
+                is_vague(&Reason::parse(message).cause()),
+                expected,
+                "{message}"
+            );
+        }
+    }
+
+    #[test]
     fn a_place_is_split_off_only_at_the_start() {
         let reason = Reason::parse("test/a.js:12: TypeError: no");
         assert_eq!(reason.place.unwrap().to_string(), "test/a.js:12");
         assert_eq!(reason.message, "TypeError: no");
+        let reason = Reason::parse("test/my dir/a.js:12: no");
+        assert_eq!(reason.place.unwrap().file, "test/my dir/a.js");
         for text in ["TypeError: no", r#"line 1 is "a.js:5: no""#, "a.js:x: no"] {
             assert_eq!(Reason::parse(text).place, None, "{text}");
         }

@@ -291,6 +291,18 @@ pub struct Summary {
 }
 
 impl Summary {
+    /// Returns the summary that decides the conclusion. If the run [is accepted](RunEnd::is_accepted), all its results are expected.
+    #[must_use]
+    pub fn accepting(mut self, is_accepted: bool) -> Self {
+        if is_accepted {
+            self.counts = Counts {
+                expected: self.counts.finished(),
+                ..Counts::default()
+            };
+        }
+        self
+    }
+
     /// Whether tests have no verdict because the run ended early.
     pub fn is_partial(&self) -> bool {
         self.not_run > 0 || !self.listing_complete
@@ -337,12 +349,15 @@ pub struct RunEnd {
     pub cause: Option<String>,
     /// What the run left out of the selected tests and of its reports.
     pub omissions: Vec<Omission>,
+    /// Whether `--write-expectations` or `--update` has recorded every unexpected result, so that none counts against the run.
+    pub is_accepted: bool,
 }
 
 impl RunEnd {
     /// Returns what the run amounts to.
     pub fn conclusion(&self) -> Conclusion {
-        Conclusion::new(&self.summary, self.cause.as_deref(), &self.omissions)
+        let summary = self.summary.accepting(self.is_accepted);
+        Conclusion::new(&summary, self.cause.as_deref(), &self.omissions)
     }
 
     /// Whether some verdicts of the run are wrong, so that none may be kept.
@@ -402,6 +417,7 @@ impl RunEnd {
             peers: BTreeMap::new(),
             cause: None,
             omissions: Vec::new(),
+            is_accepted: false,
         }
     }
 }

@@ -185,6 +185,18 @@ impl Subtests {
         self.results.iter().filter(|result| !result.as_expected)
     }
 
+    /// Returns a copy in which exactly the failures count as unexpected, or `None` if nothing has failed.
+    pub fn with_known_failures(&self) -> Option<Self> {
+        self.results
+            .iter()
+            .find(|result| result.status.is_failure())?;
+        let mut copy = self.clone();
+        for result in &mut copy.results {
+            result.as_expected = !result.status.is_failure();
+        }
+        Some(copy)
+    }
+
     /// Returns about the number of bytes that the results take on the wire.
     pub fn size(&self) -> usize {
         /// The bytes of a result apart from its texts.

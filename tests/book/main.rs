@@ -12,6 +12,8 @@
 mod compare;
 mod page;
 mod session;
+#[cfg(target_os = "linux")]
+mod width;
 
 use std::fmt::Write;
 use std::fs;
@@ -60,7 +62,11 @@ fn names_of_pages() -> Vec<String> {
 
 /// Runs a page. With `UPDATE_DOCUMENTS`, output that differs is written into it.
 fn check(name: &str, text: &str, page: &Page) -> Result<(), Failed> {
-    let transcript = session::run(page);
+    #[cfg(target_os = "linux")]
+    if std::env::var_os("BOOK_ON_TERMINAL").is_some() {
+        return width::check(page);
+    }
+    let transcript = session::run(page, None);
     let is_updating = std::env::var_os("UPDATE_DOCUMENTS").is_some();
     let mut faults = String::new();
     let mut updates = Vec::new();

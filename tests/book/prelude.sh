@@ -59,9 +59,15 @@ until_line() {
 # -- For session.rs. $1 is the line of the page, and $2 the command.
 
 shown_step() {
-  # The page may show `echo $?`.
-  (exit "${last_status:-0}")
-  eval "$2" >"$SCRATCH/$1.output" 2>&1
+  if [[ -n ${TERMINAL:-} && $2 =~ ^(runner|peerd) ]]; then
+    echo "\$ $2" >"$TERMINAL"
+    : >"$SCRATCH/$1.output"
+    TERM=xterm eval "$2" >"$TERMINAL" 2>&1
+  else
+    # The page may show `echo $?`.
+    (exit "${last_status:-0}")
+    eval "$2" >"$SCRATCH/$1.output" 2>&1
+  fi
   last_status=$?
   printf %s $last_status >"$SCRATCH/$1.code"
 }

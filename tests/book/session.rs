@@ -33,7 +33,8 @@ pub struct Ran {
     pub exit_code: u8,
 }
 
-pub fn run(page: &Page) -> Transcript {
+/// Runs a page. If there is a `terminal`, the commands of `runner` and `peerd` print there instead of into the transcript.
+pub fn run(page: &Page, terminal: Option<&Path>) -> Transcript {
     // Sockets are made below it, and their paths must be short.
     let dir = tempfile::Builder::new().prefix("b").tempdir().unwrap();
     let scratch = dir.path().canonicalize().unwrap();
@@ -51,6 +52,7 @@ pub fn run(page: &Page) -> Transcript {
         .env_clear()
         .envs(variables)
         .envs([("HOME", &*home), ("SCRATCH", &scratch)])
+        .envs(terminal.map(|path| ("TERMINAL", path)))
         .env("PROGRAMS", programs)
         .env("REPOSITORY", REPOSITORY)
         .stdin(Stdio::null())

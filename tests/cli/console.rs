@@ -199,7 +199,7 @@ fn a_block_says_whether_its_failure_is_new() {
         1,
         &["New: it passed in its last run."],
     );
-    says(&in_pipe(&tree, &[]), 1, &["Not new: FAIL since 2"]);
+    says(&in_pipe(&tree, &[]), 1, &["It has not passed since 2"]);
 }
 
 #[test]
@@ -226,8 +226,8 @@ fn writing_a_list_shows_its_changes_and_no_blocks() {
         &tree,
         &["--expectations=known.txt", "--write-expectations=known.txt"],
     );
-    says(&ran, 1, &["  - s/mended FAIL\n", "  + s/broken FAIL\n"]);
-    assert_eq!(ran.stdout().lines().count(), 2, "{}", ran.all());
+    says(&ran, 0, &["  - s/mended FAIL\n", "  + s/broken FAIL\n"]);
+    assert_eq!(ran.stdout().lines().count(), 3, "{}", ran.all());
 }
 
 #[test]

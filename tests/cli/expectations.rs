@@ -279,7 +279,7 @@ fn a_written_list_of_failures_makes_the_next_run_green() {
     ];
     says(
         &run(&tree, &[], &[&write[..], &["mjsunit"]].concat()),
-        1,
+        0,
         &[" failed"],
     );
     let text = fs::read_to_string(&list).unwrap();
@@ -342,7 +342,7 @@ fn modes_are_written_apart_where_they_differ() {
                 &list,
             ],
         ),
-        1,
+        0,
         &["3 failed"],
     );
     let text = fs::read_to_string(&list).unwrap();
@@ -365,18 +365,18 @@ fn a_written_list_expects_what_passed_unexpectedly() {
     let list = tree.path("known.txt").display().to_string();
     says(
         &run(&tree, &[], &["mjsunit", "--write-expectations", &list]),
-        1,
+        0,
         &["1 passed unexpectedly"],
     );
     says(&run(&tree, &["known.txt"], &["mjsunit"]), 0, &["1 passed"]);
 }
 
 /// Updates `known.txt` with a run of these tests, and returns its lines.
-fn updated(tree: &Fixture, code: i32, tests: &[&str]) -> Vec<String> {
+fn updated(tree: &Fixture, tests: &[&str]) -> Vec<String> {
     let write = format!("--write-expectations={}", tree.path("known.txt").display());
     says(
         &run(tree, &["known.txt"], &[&[write.as_str()], tests].concat()),
-        code,
+        0,
         &[],
     );
     fs::read_to_string(tree.path("known.txt"))
@@ -416,7 +416,6 @@ fn only_unexpected_outcomes_change_a_list() {
     assert_eq!(
         updated(
             &tree,
-            0,
             &["mjsunit", "own/f1", "own/f2", "--variants=default"]
         ),
         known
@@ -436,20 +435,17 @@ fn only_unexpected_outcomes_change_a_list() {
         .map(String::from),
     );
     assert_eq!(
-        updated(&tree, 1, &["mjsunit", "own", "--variants=default"]),
+        updated(&tree, &["mjsunit", "own", "--variants=default"]),
         expected
     );
     assert_eq!(
-        updated(&tree, 0, &["mjsunit", "own", "--variants=default"]),
+        updated(&tree, &["mjsunit", "own", "--variants=default"]),
         expected
     );
     // The line for the variant decides there, and not together with the other one.
     tree.test("a", "exit 1");
     expected[8] = "mjsunit/a (default) FAIL".into();
-    assert_eq!(
-        updated(&tree, 1, &["mjsunit", "--variants=default"]),
-        expected
-    );
+    assert_eq!(updated(&tree, &["mjsunit", "--variants=default"]), expected);
     tree.file("known.toml", "[[expect]]\ntests = ['own/f1']\n");
     let over = format!("--write-expectations={}", tree.path("known.toml").display());
     says(
@@ -470,15 +466,15 @@ fn a_list_keeps_what_it_says_of_variants_that_did_not_run() {
     let both = "--variants=default,jitless";
     says(
         &run(&tree, &[], &[both, "--write-expectations", &list]),
-        1,
+        0,
         &["3 failed"],
     );
-    let first = updated(&tree, 0, &["--variants=default"]);
+    let first = updated(&tree, &["--variants=default"]);
     assert_eq!(first[1..], ["mjsunit/a (jitless) FAIL", "mjsunit/b FAIL"]);
     says(&run(&tree, &["known.txt"], &[both]), 0, &[]);
     tree.test("b", "case $* in *--jitless*) exit 1;; esac");
     assert_eq!(
-        updated(&tree, 1, &["--variants=default"])[3..],
+        updated(&tree, &["--variants=default"])[3..],
         ["mjsunit/b (default) PASS"]
     );
     says(
@@ -504,7 +500,7 @@ fn a_list_keeps_what_it_says_of_the_half_that_did_not_run() {
         "case $* in *--use-strict*) exit 0;; esac; exit 1\n",
     );
     tree.file("known.txt", "test262/built-ins/a FAIL\n");
-    let strict = updated(&tree, 1, &["test262/built-ins/a (default, strict)"]);
+    let strict = updated(&tree, &["test262/built-ins/a (default, strict)"]);
     assert_eq!(
         strict,
         [
@@ -518,7 +514,7 @@ fn a_list_keeps_what_it_says_of_the_half_that_did_not_run() {
         &["2 tests: "],
     );
     tree.file("known.txt", "test262/built-ins/a default FAIL\n");
-    let sloppy = updated(&tree, 0, &["test262/built-ins/a (default)"]);
+    let sloppy = updated(&tree, &["test262/built-ins/a (default)"]);
     assert_eq!(sloppy, ["test262/built-ins/a default FAIL"]);
     fs::remove_file(tree.path("known.txt")).unwrap();
     let list = tree.path("known.txt").display().to_string();
@@ -558,7 +554,7 @@ fn a_flaky_test_that_counts_as_a_failure_is_in_the_list() {
             &[],
             &[&args[..], &["--write-expectations", &list]].concat(),
         ),
-        1,
+        0,
         &["1 flaky"],
     );
     assert!(

@@ -285,7 +285,7 @@ fn every_list_is_read_back_as_the_same_tests() {
     let read = format!("--expectations={}", known.display());
     says(
         &tree.run(&["own", &write]),
-        1,
+        0,
         &["13 tests: 1 passed, 12 failed"],
     );
     let list = fs::read_to_string(&known).unwrap();

@@ -38,7 +38,7 @@ fn both_streams_are_written_to_one_file_after_the_replacements() {
           replace = [{ pattern = 'pid \d+', with = 'pid N' }]",
     );
     tree.file("tests/a.sh", "echo 1; echo pid $$ >&2; echo 3");
-    says(&tree.run(&["--update"]), 1, &["Created tests/a.out"]);
+    says(&tree.run(&["--update"]), 0, &["Created tests/a.out"]);
     assert_eq!(text(&tree, "tests/a.out"), "1\npid N\n3\n");
     says(&tree.run(&[]), 0, &["1 passed"]);
     tree.file("tests/a.sh", "echo 1; echo 3; echo pid $$ >&2");

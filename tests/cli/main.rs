@@ -23,6 +23,7 @@ mod failures;
 mod finding;
 mod golden;
 mod history;
+mod known_failures;
 mod live;
 mod neighbours;
 mod node;

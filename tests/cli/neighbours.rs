@@ -202,10 +202,11 @@ fn typed(key: &str) -> Vec<String> {
 }
 
 /// The options whose effect does not show in every listing. Each has tests of its own.
-const NOT_IN_LISTINGS: [&str; 8] = [
+const NOT_IN_LISTINGS: [&str; 9] = [
     // These change how tests run.
     "abort-on-timeout",
     "isolate-network",
+    "no-warm",
     "warm",
     "warm-check",
     // These need a history, or marks and conditions in the suite's expectations.

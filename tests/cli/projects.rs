@@ -52,7 +52,7 @@ fn three_commands_lead_from_a_repository_to_a_green_run() {
     );
     says(
         &tree.subcommand(&["--write-expectations", "known-failures.txt"]),
-        1,
+        0,
         &["updated known-failures.txt", "a new run would pass"],
     );
     says(

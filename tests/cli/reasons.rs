@@ -102,7 +102,8 @@ fn of_many_failures_each_cause_is_shown_once_unless_all_are_asked_for() {
         " 5  ReferenceError: Atomics is not defined",
     ];
     for (option, in_full) in [
-        ("-p=plain", 2),
+        // A log has all blocks of the cause that covers only five.
+        ("-p=plain", 6),
         ("--show-output=failed", 45),
         ("-p=dots", 45),
     ] {

@@ -196,7 +196,7 @@ fn all_variants_of_records_run_unless_some_are_named() {
     tree.file("runner.toml", "expectations = ['known.txt']");
     says(
         &tree.subcommand(&["--write-expectations"]),
-        1,
+        0,
         &["+ s/a (ion) FAIL"],
     );
     let ran = tree.subcommand(&[]);

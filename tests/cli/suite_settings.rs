@@ -409,7 +409,7 @@ fn a_file_is_left_alone_if_its_test_prints_something_else_each_time() {
 fn an_update_makes_no_test_flaky() {
     let tree = own(COMPARED, &[("z", "echo new")]);
     tree.file("test/own/out/z.txt", "old\n");
-    says(&tree.run(&["own/z", "--update"]), 1, &["Updated "]);
+    says(&tree.run(&["own/z", "--update"]), 0, &["Updated "]);
     says(&tree.run(&["own/z"]), 0, &[]);
     let mut history = std::process::Command::new(support::runner_path());
     history
@@ -451,7 +451,7 @@ fn a_printed_name_means_its_test_and_a_path_its_file_or_directory() {
     assert_eq!(listed(&["test/own/ok.sh"]), "own/ok (default)\n");
     assert_eq!(listed(&["test/own/ok"]), "own/ok/in (default)\n");
     let list = tree.path("known.txt").display().to_string();
-    says(&tree.run(&["own", "--write-expectations", &list]), 1, &[]);
+    says(&tree.run(&["own", "--write-expectations", &list]), 0, &[]);
     says(
         &tree.run(&["own", "--expectations", &list]),
         0,

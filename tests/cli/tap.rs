@@ -24,7 +24,7 @@ fn printing(tap: &str) -> String {
 #[test]
 fn a_new_failure_in_a_file_with_known_ones_is_named_in_all_reports() {
     let tree = project(&printing("1..3\nnot ok old\nok new\nok other # SKIP\n"));
-    says(&tree.subcommand(&["--write-expectations"]), 1, &[]);
+    says(&tree.subcommand(&["--write-expectations"]), 0, &[]);
     assert_eq!(text(&tree, "known.txt"), "s/a :: \"old\" FAIL\n");
     let counts = "3 subtests: 1 passed, 1 known failure, 1 skipped";
     says(&tree.subcommand(&["--json-report=before"]), 0, &[counts]);
@@ -55,7 +55,7 @@ fn a_subtest_that_fails_in_one_variant_is_not_excused_in_another() {
         "runner.toml",
         format!("{settings}\nvariant-flags.ion = ['--ion']"),
     );
-    says(&tree.subcommand(&["--write-expectations"]), 1, &[]);
+    says(&tree.subcommand(&["--write-expectations"]), 0, &[]);
     assert_eq!(text(&tree, "known.txt"), "s/a (ion) :: \"jit\" FAIL\n");
     says(&tree.subcommand(&[]), 0, &["2 passed"]);
     tree.file("broken", "");
@@ -66,7 +66,7 @@ fn a_subtest_that_fails_in_one_variant_is_not_excused_in_another() {
     );
 
     tree.file("test/s/a.sh", "echo 1..1; echo ok jit");
-    says(&tree.subcommand(&["--write-expectations"]), 1, &[]);
+    says(&tree.subcommand(&["--write-expectations"]), 0, &[]);
     assert_eq!(text(&tree, "known.txt"), "");
 }
 

@@ -821,7 +821,7 @@ fn one_mode_runs_each_file_once_and_writes_nothing_of_the_other_mode() {
     let (ran, found) = outcomes(&tree, &words);
     let strict: Vec<bool> = found.keys().map(|name| name.ends_with(" strict")).collect();
     assert_eq!(strict, [false, true, false], "{}", ran.all());
-    support::says(&ran, 1, &["+ test262/built-ins/Array/fail default FAIL"]);
+    support::says(&ran, 0, &["+ test262/built-ins/Array/fail default FAIL"]);
 
     // What a list knows of the other mode is not lost.
     tree.file("known.txt", "test262/built-ins/Array/fail FAIL\n");
@@ -849,7 +849,7 @@ fn the_projects_list_is_written_without_its_name_and_takes_over_an_imported_one(
     lists("'test262_errors.txt', 'own.txt'");
     support::says(
         &run(&["--write-expectations"]),
-        1,
+        0,
         &["own.txt for 1 test", "1 test of imported lists"],
     );
     lists("'own.txt'");
@@ -858,7 +858,7 @@ fn the_projects_list_is_written_without_its_name_and_takes_over_an_imported_one(
     lists("'test262_errors.txt'");
     support::says(
         &run(&["--write-expectations"]),
-        1,
+        0,
         &["wrote 2 tests to known-failures.txt"],
     );
     support::says(

@@ -161,7 +161,7 @@ fn a_list_of_known_failures_loses_nothing_about_tests_that_did_not_run() {
             .filter_map(|line| line.strip_prefix("s/")?.strip_suffix(" FAIL"));
         BTreeSet::from_iter(names).into_iter().collect::<String>()
     };
-    assert_eq!(write(&[], 1), "abcd");
+    assert_eq!(write(&[], 0), "abcd");
 
     tree.file("test/s/a.sh", "kill -INT $PPID; exec tail -f /dev/null");
     assert_eq!(write(&[], 3), "abcd", "interrupted");
@@ -169,7 +169,7 @@ fn a_list_of_known_failures_loses_nothing_about_tests_that_did_not_run() {
     assert_eq!(write(&["s/a"], 0), "bcd", "the others were not selected");
     tree.file("test/s/b.sh", "exit 77");
     fs::remove_file(tree.path("test/s/c.sh")).unwrap();
-    assert_eq!(write(&[], 1), "bd", "b skipped itself, and c is gone");
+    assert_eq!(write(&[], 0), "bd", "b skipped itself, and c is gone");
 }
 
 #[test]

@@ -319,7 +319,7 @@ fn verdicts_are_published_warm_only_with_a_new_runtime_for_each_test() {
     );
     for option in ["--conformance=table.md", "--write-expectations=list.txt"] {
         let ran = run_warm(&tree, &[option, "--warm=10", "--warm-check=0"]);
-        says(&ran, 1, &["2 passed, 1 failed; 1 warm"]);
+        says(&ran, 0, &["2 passed, 1 failed; 1 warm"]);
     }
 }
 

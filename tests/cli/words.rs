@@ -133,13 +133,10 @@ fn update_says_whether_a_new_run_would_be_green() {
     says(
         &tree.run(&["--update"]),
         1,
-        &[
-            "Created test/s/prints.out",
-            "would not pass: this does not mend 1 test",
-        ],
+        &["Created test/s/prints.out", "would still fail in 1 test"],
     );
     tree.file("test/s/fails.sh", "echo 2");
-    says(&tree.run(&["--update"]), 1, &["A new run would pass."]);
+    says(&tree.run(&["--update"]), 0, &["A new run would pass."]);
     says(&tree.run(&[]), 0, &[]);
 }
 

@@ -310,6 +310,7 @@ fn ended(lease: u64, outcome: Outcome) -> RemoteNews {
             output,
             judgement,
             difference: None,
+            warm_attempt: None,
         }),
         queued: Duration::ZERO,
     }

@@ -111,6 +111,7 @@ async fn a_peer_reports_the_output_the_difference_and_the_memory_of_a_late_test(
         output,
         judgement,
         difference,
+        ..
     }) = &endings[&1]
     else {
         panic!("{endings:?}")

@@ -5,7 +5,7 @@ use crate::tree::{Tree, has};
 #[test]
 fn a_written_list_of_failures_makes_the_next_run_green() {
     let tree = Tree::v8(&[("good", ""), ("deep/bad", "exit 1")]);
-    tree.run(&["--write-expectations=known.txt"]).says(1, &[]);
+    tree.run(&["--write-expectations=known.txt"]).says(0, &[]);
     has(&tree.text("known.txt"), &["mjsunit/deep/bad FAIL"]);
     tree.run(&["--expectations=known.txt"])
         .says(0, &["1 passed, 1 known failure"]);
@@ -18,7 +18,7 @@ fn a_difference_from_the_expected_file_is_shown_and_can_be_accepted() {
         &[("deep/old", "print new"), ("without", "print first")],
     );
     tree.file("test/own/deep/old.out", "old\n");
-    tree.run(&["--update"]).says(1, &["-old\n    +new\n"]);
+    tree.run(&["--update"]).says(0, &["-old\n    +new\n"]);
     assert_eq!(tree.text("test/own/deep/old.out"), "new\n");
     assert_eq!(tree.text("test/own/without.out"), "first\n");
     tree.run(&[]).says(0, &["2 passed"]);

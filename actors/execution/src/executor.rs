@@ -353,6 +353,7 @@ impl Judged {
                 output,
                 judgement,
                 difference: None,
+                warm_attempt: None,
             },
         )
     }

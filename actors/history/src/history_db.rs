@@ -238,6 +238,20 @@ impl HistoryDb {
         })
     }
 
+    /// Records that the last results of the tests with these [keys](history_key) are expected now.
+    pub fn accept(&mut self, keys: &[u64]) -> Result<(), DatabaseError> {
+        self.database.write(|transaction| {
+            let configuration = configuration_id(transaction, &self.configuration)?;
+            let mut update = transaction.prepare(
+                "UPDATE results SET as_expected = 1 WHERE configuration = ?1 AND test = ?2",
+            )?;
+            for key in keys {
+                update.execute([configuration, key.cast_signed()])?;
+            }
+            Ok(())
+        })
+    }
+
     /// Deletes the results of the tests with these [keys](history_key), and records that they have yet to run.
     pub fn forget(&mut self, keys: &[u64], now: u64) -> Result<(), DatabaseError> {
         self.database.write(|transaction| {

@@ -42,6 +42,8 @@ enum WriterRequest {
     NoteUnrun(ListUnrun),
     /// The verdicts of the tests with these keys may be wrong.
     Forget(Vec<u64>),
+    /// The unexpected results of the run have become the expected ones.
+    Accept,
     End,
 }
 
@@ -106,6 +108,12 @@ impl HistoryWriter {
             all: 0,
             rewrites_expected: false,
         }
+    }
+
+    /// Records that the unexpected results of the run were [accepted](RunEnd::is_accepted), so that they are not rerun as failures.
+    pub fn accept(&self) {
+        // This fails only if the thread has died; `end` reports that.
+        let _ = self.requests.send(WriterRequest::Accept);
     }
 
     /// Waits at most `patience` until all recorded verdicts are written. After that time the thread keeps writing for as
@@ -252,6 +260,9 @@ struct HistoryThread {
     unrun: Vec<UnrunTest>,
     /// The keys of the tests whose verdicts may be wrong.
     invalid: Vec<u64>,
+    /// The keys of the tests with unexpected results, and of those that were accepted afterwards.
+    unexpected: Vec<u64>,
+    accepted: Vec<u64>,
     /// Number of verdicts that did not fit in `waiting`.
     lost: u64,
     /// When the file was last found locked.
@@ -273,6 +284,8 @@ impl HistoryThread {
             waiting: Vec::new(),
             unrun: Vec::new(),
             invalid: Vec::new(),
+            unexpected: Vec::new(),
+            accepted: Vec::new(),
             lost: 0,
             locked: None,
             given_up: false,
@@ -292,6 +305,7 @@ impl HistoryThread {
                 Ok(WriterRequest::Note(noted)) => self.note(noted),
                 Ok(WriterRequest::NoteUnrun(list)) => self.unrun.extend(list()),
                 Ok(WriterRequest::Forget(keys)) => self.invalid = keys,
+                Ok(WriterRequest::Accept) => self.accepted.append(&mut self.unexpected),
                 Ok(WriterRequest::End) | Err(_) => break,
             }
         }
@@ -372,6 +386,9 @@ impl HistoryThread {
         if self.given_up {
             return;
         }
+        let unexpected = noted.iter().filter(|verdict| !verdict.result.as_expected);
+        self.unexpected
+            .extend(unexpected.map(|verdict| history_key(&verdict.id)));
         let room = MAX_WAITING.saturating_sub(self.waiting.len());
         self.lost += noted.len().saturating_sub(room) as u64;
         self.waiting.extend(noted.into_iter().take(room));
@@ -407,12 +424,15 @@ impl HistoryThread {
         }
     }
 
-    /// Writes which tests did not run, or have no valid verdict, after all verdicts.
+    /// Writes which tests did not run, have no valid verdict or were accepted, after all verdicts.
     fn write_unrun(&mut self) -> Result<(), DatabaseError> {
-        if (self.unrun.is_empty() && self.invalid.is_empty()) || self.given_up {
+        if (self.unrun.is_empty() && self.invalid.is_empty() && self.accepted.is_empty())
+            || self.given_up
+        {
             return Ok(());
         }
         let db = opened(&mut self.db, &self.path, &self.configuration)?;
+        db.accept(&self.accepted)?;
         db.forget(&self.invalid, unix_seconds())?;
         db.write_unrun(&self.unrun, unix_seconds())
     }

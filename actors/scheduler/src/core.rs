@@ -410,15 +410,14 @@ impl SchedulerCore {
         let LeaseResult::Judged(judged) = ending else {
             return;
         };
-        let Some(diagnosis) = &mut judged.run.output.diagnosis else {
-            return;
-        };
-        if let Some(doubt) = diagnosis.warm_doubt.take() {
+        if let Some(diagnosis) = &mut judged.run.output.diagnosis
+            && let Some(doubt) = diagnosis.warm_doubt.take()
+        {
             effects.push(Effect::Tell(AggregatorMsg::WarmDoubt(doubt)));
         }
-        if let Some(run) = diagnosis.warm_attempt.take() {
+        if let Some(run) = judged.run.warm_attempt.take() {
             let attempt = Attempt {
-                ending: LeaseResult::Judged(Box::new(Judged::new(judged.case.clone(), run))),
+                ending: LeaseResult::Judged(Box::new(Judged::new(judged.case.clone(), *run))),
                 place: self.executors.place(leased.executor),
                 number: leased.attempt,
                 times: Times::default(),

@@ -43,6 +43,7 @@ pub use console::blocks::{Blocks, Novelty};
 pub use console::echo::{Commands, PassOn, WithoutOutput};
 pub use console::ending::Ending;
 pub use console::header::{Header, name_part, overview, random_order};
+pub use console::known::KnownFailures;
 pub use console::matrix::{Matrix, MatrixReporter};
 pub use console::repeats::Repeats;
 pub use console::styles::Plain;

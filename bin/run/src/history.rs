@@ -102,7 +102,10 @@ impl History {
     }
 
     /// Waits until the results are written, and prints the writer's messages. Returns false if there are any.
-    pub fn close(self) -> bool {
+    pub fn close(self, end: &RunEnd) -> bool {
+        if end.is_accepted {
+            self.writer.accept();
+        }
         let notices = self.writer.end(CLOSE_TIMEOUT);
         for notice in &notices {
             notice!("runner: {notice}");
@@ -235,9 +238,10 @@ fn engine_files(programs: impl IntoIterator<Item = Option<PathBuf>>) -> EngineFi
 
 /// The name of a configuration: architecture and mode where they mean something, engine, and everything else that changes
 /// how a test runs. Variants are part of a test's identity instead. The engine is the one that runs scripts, whichever
-/// suites are selected. Only its name counts, not its path, so that a tree keeps its history when it is moved.
+/// suites are selected. Its path is relative to the root if possible, so that a tree keeps its history when it is moved.
 pub fn configuration(descriptions: &[Description], request: &Request) -> String {
-    let builds: Vec<String> = descriptions.iter().map(build_name).collect();
+    let root = &request.subject.root;
+    let builds = Vec::from_iter(descriptions.iter().map(|build| build_name(build, root)));
     let mut text = builds.join("; ");
     let secrets = request.secrets();
     for word in request.invocation.configuration() {
@@ -248,12 +252,14 @@ pub fn configuration(descriptions: &[Description], request: &Request) -> String 
 }
 
 /// Formats `x64.release with d8 asan`.
-fn build_name(description: &Description) -> String {
-    let engine = description
-        .main_engine
-        .rsplit('/')
-        .next()
-        .unwrap_or_default();
+fn build_name(description: &Description, root: &Path) -> String {
+    let mut engine = description.main_engine.as_str();
+    // A build directory has its own history, so there the name is enough.
+    if let Some(dir) = &description.build_dir
+        && root.join(engine).parent() == Some(dir)
+    {
+        engine = engine.rsplit('/').next().unwrap_or_default();
+    }
     let mut name = if description.has_product {
         format!("{} with {engine}", description.product())
     } else {
@@ -275,7 +281,7 @@ mod tests {
 
     fn description(engine: &str) -> Description {
         Description {
-            build_dir: None,
+            build_dir: Path::new(engine).parent().map(PathBuf::from),
             arch: "x64".into(),
             mode: "release".into(),
             has_product: true,
@@ -298,9 +304,10 @@ mod tests {
         assert_eq!(one, configuration(&[description("out.gn/d8")], &plain));
         let other_tree = Description {
             has_product: false,
-            ..description("/usr/bin/node")
+            build_dir: None,
+            ..description("debug/myjs")
         };
-        assert_eq!(configuration(&[other_tree], &plain), "node asan");
+        assert_eq!(configuration(&[other_tree], &plain), "debug/myjs asan");
         let more = Description {
             engine: "out/x64/d8, out/x64/cctest".into(),
             ..description("out/x64/d8")

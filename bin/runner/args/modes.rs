@@ -22,8 +22,11 @@ options! {
         #[arg(long, value_name = "N")]
         pub random_seed_stress_count: Option<u32>,
         /// Update expected files that differ from what their tests print, and create missing ones.
-        #[arg(short, long, visible_alias = "regenerate-expected-files")]
+        #[arg(short, long)]
         pub update: bool,
+        /// Like --update, but exit with code 1 if a file has changed, as V8's runner does.
+        #[arg(long)]
+        pub regenerate_expected_files: bool,
 
         /// Run a single test in a debugger, as in --debugger "gdb --args". These words come before the test's
         /// command. The debugger gets the terminal; there is no time limit and no verdict.
@@ -74,5 +77,12 @@ options! {
         #[arg(long, conflicts_with_all = ["list", "list_format", "cat", "debugger", "until_fail"], help_heading = heading::REPORTS)]
         pub open: bool,
 
+    }
+}
+
+impl Special {
+    /// Whether the run updates expected files, by either option.
+    pub fn updates_expected(&self) -> bool {
+        self.update || self.regenerate_expected_files
     }
 }

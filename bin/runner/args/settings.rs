@@ -128,7 +128,7 @@ options! {
         /// update it [default FILE: the project's list, which then takes over what imported lists expect].
         #[arg(long, value_name = "FILE", help_heading = heading::REPORTS)]
         #[serde(with = "AsText::<Option<Option<PathBuf>>>")]
-        pub write_expectations: Option<Option<PathBuf>> [below_root],
+        pub write_expectations: Option<Option<PathBuf>> [typed_only],
 
         /// On GitHub Actions, print no annotations and write no job summary.
         #[arg(long, help_heading = heading::REPORTS)]

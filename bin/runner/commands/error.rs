@@ -44,6 +44,10 @@ pub enum CommandError {
     Report(#[from] ReportError),
     #[error("{0} is already a file: only recorded runs can be exported")]
     NotRecorded(String),
+    #[error(
+        "a run of several configurations has no single score\nhelp: replay the run of one configuration, or merge only its shards"
+    )]
+    ScoreOfMatrix,
     #[error("no recorded runs: this directory is not in a test tree; name one with --root")]
     NoTree,
     #[error("cannot read the history: {0}")]
@@ -127,6 +131,7 @@ impl CommandError {
             | Self::NoMatch(_)
             | Self::Exists(_)
             | Self::NoProject(_)
+            | Self::ScoreOfMatrix
             | Self::NothingFound => ExitCode::Usage,
         }
     }

@@ -299,7 +299,7 @@ impl Given<'_> {
             Some(1)
         } else if settings.max_fail.is_some() {
             settings.max_fail
-        } else if is_stress || args.special.update || self.list_to_write().is_some() {
+        } else if is_stress || args.special.updates_expected() || self.list_to_write().is_some() {
             // Failures are counted or recorded, so none ends the run.
             Some(0)
         } else if *self.mode == Mode::UntilFail {
@@ -431,7 +431,8 @@ impl Given<'_> {
                 ..settings.live.clone()
             },
             opens_html: control.open,
-            updates_expected: args.special.update,
+            updates_expected: args.special.updates_expected(),
+            keeps_exit_code: args.special.regenerate_expected_files,
             github,
             history: !settings.no_history,
             record: !settings.no_history && !settings.no_record,

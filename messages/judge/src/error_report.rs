@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::sync::LazyLock;
 
 use flotilla_messages::{Exit, TestCase};
+use memchr::memmem;
 use regex::bytes::{Captures, Match, Regex, RegexBuilder};
 use serde::Deserialize;
 
@@ -100,11 +101,14 @@ impl<'t> ErrorReport<'t> {
         before.contains(words) && !self.message_on_one_line().contains(words)
     }
 
-    /// Whether this is a further error after `earlier`. d8 repeats an error below the `^` that points into the source.
+    /// Whether this is a further error after `earlier`. d8 repeats an error, or its stacks, below the `^` that points into
+    /// the source.
     fn follows(&self, earlier: &Self) -> bool {
         let start = self.whole().start();
         let is_below_caret = self.text[..start].trim_ascii_end().ends_with(b"^");
-        let is_repetition = earlier.kind == Kind::Uncaught && is_below_caret;
+        let is_copy = self.kind == Kind::Printed
+            && memmem::find(&self.text[..start], self.whole().as_bytes()).is_some();
+        let is_repetition = earlier.kind == Kind::Uncaught && (is_below_caret || is_copy);
         start >= earlier.whole().end() && !is_repetition
     }
 
@@ -198,18 +202,22 @@ pub(super) fn own_patterns(case: &TestCase) -> Vec<Regex> {
 
 /// Returns each line of a file that a text names, in the order of the text.
 pub(super) fn lines_of_file(file: &str, text: &[u8]) -> Vec<usize> {
-    let path = regex::escape(file).replace('/', r"[/\\]");
     // The stacks of mjsunit have `a.js 12:1`.
-    let Ok(pattern) = compile(
-        &format!("(?:^|[^0-9A-Za-z_]){path}(?::([0-9]+)| ([0-9]+):)"),
-        true,
-    ) else {
-        return Vec::new();
-    };
-    let places = pattern.captures_iter(text).map(|place| place.extract());
-    places
-        .filter_map(|(_, [line])| std::str::from_utf8(line).ok()?.parse().ok())
-        .collect()
+    static LINE: LazyLock<Regex> =
+        LazyLock::new(|| constant_pattern(r"\A(?::([0-9]+)| ([0-9]+):)"));
+    let text = String::from_utf8_lossy(text).replace('\\', "/");
+    let mut lines = Vec::new();
+    for (start, name) in text.match_indices(&file.replace('\\', "/")) {
+        let is_within_name =
+            text[..start].ends_with(|char: char| char.is_ascii_alphanumeric() || char == '_');
+        if !is_within_name
+            && let Some(found) = LINE.captures(&text.as_bytes()[start + name.len()..])
+        {
+            let (_, [line]) = found.extract();
+            lines.extend(String::from_utf8_lossy(line).parse::<usize>());
+        }
+    }
+    lines
 }
 
 /// Returns the frames of the native stacks in a text, if it has any that say where a crash happened. Each may have the

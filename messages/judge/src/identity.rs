@@ -14,13 +14,14 @@ use regex::bytes::Captures;
 use crate::crash::is_violent;
 use crate::error_report::{self, ErrorReport, Kind, as_plain_text, group};
 use crate::masks::{Masks, compared_values, native_places};
-use crate::reason::{hunks, without_scratch_paths};
+use crate::reason::{hunks, own_line, without_scratch_paths};
 use crate::text::constant_regex;
 
 /// The number of lines at the end of a stream that stand for a failure without a message.
 const LAST_LINES: usize = 10;
-/// The number of functions that stand for a crash.
-const TOP_FRAMES: usize = 3;
+/// The number of named functions that stand for a crash, and the most frames in which they are looked for.
+const TOP_FUNCTIONS: usize = 3;
+const MAX_FRAMES: usize = 8;
 /// How a debugger names a function without a symbol.
 const UNNAMED: &str = "??";
 /// The end of a text that was too long for a reason or for a difference.
@@ -197,7 +198,10 @@ impl Reader<'_> {
         let mut last_lines = Vec::new();
         for ((stream, text), ending) in streams.iter().zip(&texts).zip(&endings) {
             let first_assertion = self.read_assertions(text);
-            if self.symptoms.is_crash || ending.as_ref().is_some_and(is_sanitizer) {
+            let is_native = ending
+                .as_ref()
+                .is_some_and(|ending| ending.kind == Kind::Native);
+            if self.symptoms.is_crash || is_native {
                 self.read_frames(text);
             }
             let start = match ending {
@@ -260,9 +264,18 @@ impl Reader<'_> {
             // The message names only a kind of fault, such as `heap-use-after-free`.
             self.read_message(ending, ending.message().as_bytes());
             self.symptoms.is_crash = true;
+            // So the named frames around an unnamed one are those of many different faults.
+            if self.symptoms.frames.contains(&None) {
+                self.symptoms.frames.clear();
+            }
         } else {
             self.read_message(ending, ending.whole().as_bytes());
-            self.symptoms.is_explained = true;
+            // Thousands of checks in a release build print the same words, so without a place only the stack tells them apart.
+            let names_file = group(&ending.groups, "file").is_some_and(|file| !file.is_empty());
+            let after = &text[ending.whole().start()..];
+            let is_located = names_file || own_line(self.case, after).is_some();
+            self.symptoms.is_explained |= is_located;
+            self.symptoms.is_crash |= !is_located;
         }
         // Registers and memory follow, which differ in each run, but so may the complaint of a parent process.
         let rest = masked_lines(&text[ending.whole().end()..], self.masks);
@@ -396,9 +409,9 @@ fn masked_lines(text: &[u8], masks: &Masks) -> Vec<String> {
     lines.map(|line| masks.apply(line)).collect()
 }
 
-/// Returns the functions in which a crash happened. `None` if one of them has no name, as in a stripped program: the
-/// named ones around it are those of many different crashes.
-fn top_functions(text: &[u8]) -> Option<Vec<String>> {
+/// Returns the functions in which a crash happened, with `None` for a frame without a name. There is no result if no frame
+/// has a name that says anything.
+fn top_functions(text: &[u8]) -> Option<Vec<Option<String>>> {
     let frames = error_report::frames(text)?;
     // The stack begins below the functions that deliver the crash, such as `abort`. Some of theirs may have no names.
     let first_informative = frames.iter().position(error_report::is_informative)?;
@@ -408,13 +421,14 @@ fn top_functions(text: &[u8]) -> Option<Vec<String>> {
     let top = last_deliverer.map_or(0, |last| last + 1);
 
     let mut functions = Vec::new();
-    for frame in frames.iter().skip(top).take(TOP_FRAMES) {
-        let name = function_name(frame)?;
-        functions.push(name.to_owned());
-        if name == "main" {
+    for frame in frames.iter().skip(top).take(MAX_FRAMES) {
+        let name = function_name(frame);
+        functions.push(name.map(String::from));
+        if name == Some("main") || functions.iter().flatten().count() == TOP_FUNCTIONS {
             break;
         }
     }
+    functions.iter().flatten().next()?;
     Some(functions)
 }
 
@@ -428,5 +442,7 @@ fn is_in_libc(frame: &Captures<'_>) -> bool {
     text.contains("/libc.so") || text.contains("/libpthread.so")
 }
 
+#[cfg(test)]
+mod real_engine_tests;
 #[cfg(test)]
 mod tests;

@@ -50,7 +50,8 @@ pub use judging::{Judging, LongStream, judge, remove_reports};
 pub use masks::Masks;
 pub use python_regex::{PythonPattern, PythonPatternError};
 pub use reason::{
-    FailedAttempt, NativeFrame, has_native_stack, hunks, own_line, without_scratch_paths,
+    FailedAttempt, NativeFrame, has_native_stack, hunks, is_about_stderr, own_line,
+    without_scratch_paths,
 };
 pub use regexes::RegexCache;
 pub use subtests::{DriverError, UnexpectedSubtest, check_driver, unexpected_subtests};

@@ -60,6 +60,8 @@ static RULES: LazyLock<Vec<(Regex, &str)>> = LazyLock::new(|| {
             "$1<address>",
         ),
         (r"(?i)\b0x0*[1-9a-f][0-9a-f]{10,11}\b", "<address>"),
+        // V8's signal handler prints the address of the fault without a prefix.
+        (r"^(Received signal [0-9]+ \S+) [0-9a-f]+$", "$1 <address>"),
         (r"\b(duration_ms:? )[0-9.]+", "$1<duration>"),
     ];
     rules

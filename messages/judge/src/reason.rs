@@ -228,6 +228,17 @@ impl FailedAttempt<'_> {
             .filter(|line| !line.starts_with('+'))
             .enumerate()
             .find_map(|(offset, line)| Some((offset, line.strip_prefix('-')?)))?;
+        if let (Judge::Checks(checks), None) = (&self.case.judge, &self.case.expected_file) {
+            let origins = if is_about_stderr(self.difference?) {
+                &checks.inline.origins.stderr
+            } else {
+                &checks.inline.origins.stdout
+            };
+            return Some(SourceLine {
+                file: self.case.source_file()?.to_owned(),
+                line: *origins.get((start + offset).checked_sub(1)?)?,
+            });
+        }
         // The difference counts only the lines that the judge compares.
         let skips_comments = matches!(
             self.case.judge,
@@ -279,6 +290,12 @@ pub fn without_scratch_paths(text: &str) -> Cow<'_, str> {
 /// Returns the lines of a difference without its title and the names of its two sides.
 pub fn hunks(difference: &str) -> impl Iterator<Item = &str> {
     difference.lines().skip(3)
+}
+
+/// Whether a difference compares standard error.
+pub fn is_about_stderr(difference: &str) -> bool {
+    let actual = difference.lines().nth(2);
+    actual.is_some_and(|side| side.contains("stderr"))
 }
 
 /// A line of a native stack, from a debugger, a sanitizer or an engine.

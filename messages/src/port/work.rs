@@ -186,9 +186,25 @@ pub struct JudgedRun {
     pub output: Output,
     /// What that means.
     pub judgement: Judgement,
-    /// How the output differs from the expected file, if it was compared with one and the outcome is unexpected; of at
+    /// How the output differs from the expected file, if it was compared with one and the test has failed; of at
     /// most [`MAX_DIFFERENCE`](crate::judge::MAX_DIFFERENCE) bytes and a few lines.
     pub difference: Option<String>,
+    /// The run in a warm engine that came before this one, if it has crashed or has ended differently.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warm_attempt: Option<Box<JudgedRun>>,
+}
+
+impl JudgedRun {
+    /// Returns the number of bytes in its texts.
+    pub fn size(&self) -> usize {
+        let output = &self.output;
+        let streams = output.stdout.bytes.len() + output.stderr.bytes.len();
+        let diagnosis = output.diagnosis.as_ref().map_or(0, |found| found.size());
+        let subtests = output.subtests.as_ref().map_or(0, |all| all.size());
+        let difference = self.difference.as_ref().map_or(0, String::len);
+        let warm = self.warm_attempt.as_ref().map_or(0, |warm| warm.size());
+        streams + diagnosis + subtests + difference + warm
+    }
 }
 
 /// How a lease ended.

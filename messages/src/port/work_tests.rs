@@ -70,11 +70,13 @@ fn messages() -> Vec<WorkMessage> {
         output: output.clone(),
         judgement: judgement.clone(),
         difference: Some("-a\n+b".into()),
+        warm_attempt: None,
     });
     let judged = RemoteEnding::Judged(JudgedRun {
         output,
         judgement,
         difference: None,
+        warm_attempt: None,
     });
     let failed = RemoteEnding::Failed {
         outcome: Outcome::Fail,

@@ -77,8 +77,15 @@ impl Expansion {
         Ok(Self(pieces))
     }
 
-    /// Adds the text for one comment to `expected`, as a line.
-    fn add_line(&self, found: &Captures<'_>, line_number: usize, expected: &mut String) {
+    /// Adds the text for one comment to `expected`, as a line, and its number to the `origins` of the lines.
+    fn add_line(
+        &self,
+        found: &Captures<'_>,
+        line_number: usize,
+        expected: &mut String,
+        origins: &mut Vec<usize>,
+    ) {
+        let start = expected.len();
         for piece in &self.0 {
             match piece {
                 Piece::Text(text) => expected.push_str(text),
@@ -87,6 +94,7 @@ impl Expansion {
             }
         }
         expected.push('\n');
+        origins.extend(expected[start..].lines().map(|_| line_number));
     }
 }
 
@@ -166,6 +174,7 @@ impl Announced {
     pub fn read(source: &[u8], rules: &[CommentRule]) -> Result<Self, CommentError> {
         let mut stdout = String::new();
         let mut stderr = String::new();
+        let mut output = InlineOutput::default();
         let mut exit_code = None;
         for (number, bytes) in (1..).zip(source.split(|byte| *byte == b'\n')) {
             let line = with_bytes_shown(bytes.strip_suffix(b"\r").unwrap_or(bytes));
@@ -179,10 +188,10 @@ impl Announced {
                 return Err(CommentError::NotUtf8(number));
             }
             if let Some(text) = &rule.stdout {
-                text.add_line(&found, number, &mut stdout);
+                text.add_line(&found, number, &mut stdout, &mut output.origins.stdout);
             }
             if let Some(text) = &rule.stderr {
-                text.add_line(&found, number, &mut stderr);
+                text.add_line(&found, number, &mut stderr, &mut output.origins.stderr);
             }
             if let Some(code) = rule.exit_code
                 && *exit_code.get_or_insert(code) != code
@@ -190,11 +199,14 @@ impl Announced {
                 return Err(CommentError::ExitCode(number));
             }
         }
-        let output = InlineOutput {
-            stdout: rules.iter().any(|it| it.stdout.is_some()).then_some(stdout),
-            stderr: rules.iter().any(|it| it.stderr.is_some()).then_some(stderr),
-            ..InlineOutput::default()
-        };
+        output.stdout = rules
+            .iter()
+            .any(|rule| rule.stdout.is_some())
+            .then_some(stdout);
+        output.stderr = rules
+            .iter()
+            .any(|rule| rule.stderr.is_some())
+            .then_some(stderr);
         Ok(Self { output, exit_code })
     }
 }
@@ -248,7 +260,7 @@ mod tests {
             if let Ok(expansion) = Expansion::read(&Spanned::new(0..0, text.clone()), &regex) {
                 let found = regex.captures("x").unwrap();
                 let [mut ours, mut theirs] = [String::new(), String::new()];
-                expansion.add_line(&found, 1, &mut ours);
+                expansion.add_line(&found, 1, &mut ours, &mut Vec::new());
                 found.expand(&text, &mut theirs);
                 prop_assert_eq!(ours, theirs + "\n");
             }

@@ -66,7 +66,7 @@ fn a_written_list_tells_a_script_from_the_module_of_its_name() {
         let tree = twins(script, module);
         let list = tree.path("list.txt").display().to_string();
         tree.file("test/parallel/test-b.mjs", "exit 1");
-        says(&tree.run(&["--write-expectations", &list]), 1, &[]);
+        says(&tree.run(&["--write-expectations", &list]), 0, &[]);
         let written = fs::read_to_string(&list).unwrap();
         assert_eq!(
             written.lines().skip(1).collect::<Vec<_>>(),
@@ -96,7 +96,7 @@ fn a_line_for_both_files_stays_if_only_one_of_them_has_changed() {
         ),
     ] {
         let read = expecting(&tree, "list.txt", before);
-        says(&tree.run(&[&read, &write]), 1, &[]);
+        says(&tree.run(&[&read, &write]), 0, &[]);
         assert_eq!(fs::read_to_string(&list).unwrap(), after);
         says(&tree.run(&[&read]), 0, &[]);
     }

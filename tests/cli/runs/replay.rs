@@ -22,7 +22,10 @@ fn is_replayed(tree: Fixture, options: &str, shown: &str, files: &[&str]) -> Ran
         .iter()
         .map(|name| format!(" --{name}={name}.txt"))
         .collect();
-    let live = runner(&tree, &format!("{options} {shown} {reports}"), 1);
+    // A list of known failures accepts the results of a run that is complete.
+    let is_accepted = files.contains(&"write-expectations") && !options.contains("--exit-after");
+    let code = i32::from(!is_accepted);
+    let live = runner(&tree, &format!("{options} {shown} {reports}"), code);
     let written: Vec<String> = files
         .iter()
         .map(|name| text(&tree, &format!("{name}.txt")))
@@ -43,7 +46,7 @@ fn is_replayed(tree: Fixture, options: &str, shown: &str, files: &[&str]) -> Ran
         &runner(&elsewhere, "runs import run.zip", 0),
         "Imported as run 1.",
     );
-    let replayed = runner(&elsewhere, &format!("runs replay {shown} {reports}"), 1);
+    let replayed = runner(&elsewhere, &format!("runs replay {shown} {reports}"), code);
     assert_eq!(replayed.stdout(), live.stdout());
     for (name, live) in files.iter().zip(written) {
         assert!(!live.is_empty(), "{name}");

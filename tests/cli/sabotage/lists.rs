@@ -28,7 +28,7 @@ fn no_line_is_lost_whatever_happens_to_a_list_during_the_run() {
     ] {
         let tree = suite("", &[("a", &format!("{change}; exit 1")), ("b", "exit 1")]);
         tree.file("known.txt", "s/b FAIL # why\n");
-        says(&tree.subcommand(&UPDATE), 1, &[]);
+        says(&tree.subcommand(&UPDATE), 0, &[]);
         assert_eq!(text(&tree, "known.txt"), wanted, "{change}");
     }
 }
@@ -66,7 +66,7 @@ fn a_known_failure_does_not_hide_a_crash_behind_a_wrapper() {
     says(&tree.subcommand(&listed), 1, &["1 crashed"]);
 
     tree.file("known.txt", "");
-    says(&tree.subcommand(&UPDATE), 1, &[]);
+    says(&tree.subcommand(&UPDATE), 0, &[]);
     assert_eq!(text(&tree, "known.txt"), "s/a CRASH\n");
     says(&tree.subcommand(&listed), 0, &[]);
 }
@@ -75,7 +75,7 @@ fn a_known_failure_does_not_hide_a_crash_behind_a_wrapper() {
 fn a_test_that_could_not_run_is_not_listed() {
     let tree = suite("setup = 'false'", &[("a", "")]);
     tree.file("known.txt", "# none\n");
-    says(&tree.subcommand(&UPDATE), 1, &["does not mend 1 test"]);
+    says(&tree.subcommand(&UPDATE), 1, &["still fail in 1 test"]);
     assert_eq!(text(&tree, "known.txt"), "# none\n");
 }
 

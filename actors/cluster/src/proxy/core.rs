@@ -663,9 +663,10 @@ fn sanitize(run: &mut JudgedRun, output_cap: usize) {
         .map(|text| untrusted_lines(text, MAX_DIFFERENCE + LONG));
     if let Some(diagnosis) = &mut run.output.diagnosis {
         diagnosis.distrust();
-        if let Some(warm) = &mut diagnosis.warm_attempt {
-            sanitize(warm, output_cap);
-        }
+    }
+    if let Some(warm) = &mut run.warm_attempt {
+        warm.warm_attempt = None;
+        sanitize(warm, output_cap);
     }
     run.output.left_behind.truncate(MAX_LEFT_BEHIND);
     for left in &mut run.output.left_behind {

@@ -20,8 +20,8 @@ use flotilla_messages::packet::WorkPacket;
 use flotilla_messages::port::activity::{JobStage, TestTally};
 use flotilla_messages::port::local::Exclusion;
 use flotilla_messages::port::work::{
-    JudgedRun, MAX_NEWS, MAX_WANTED, NEWS_BYTES, NEWS_WAIT, RemoteEnding, RemoteLease, RemoteNews,
-    Share, WorkMessage,
+    MAX_NEWS, MAX_WANTED, NEWS_BYTES, NEWS_WAIT, RemoteEnding, RemoteLease, RemoteNews, Share,
+    WorkMessage,
 };
 use flotilla_messages::ticket::Ticket;
 use flotilla_messages::wire::Farewell;
@@ -669,15 +669,7 @@ impl Session {
         effects.push(Effect::Demand(Demand::Ended(lease)));
         self.running -= u16::from(out.queued.is_some());
         let text = match &ending {
-            RemoteEnding::Judged(JudgedRun {
-                output, difference, ..
-            }) => {
-                let difference = difference.as_ref().map_or(0, String::len);
-                let diagnosis = output.diagnosis.as_ref().map_or(0, |it| it.size());
-                let subtests = output.subtests.as_ref().map_or(0, |all| all.size());
-                let streams = output.stdout.bytes.len() + output.stderr.bytes.len();
-                streams + difference + diagnosis + subtests
-            }
+            RemoteEnding::Judged(run) => run.size(),
             RemoteEnding::Failed { reason, .. } | RemoteEnding::Unable { reason } => {
                 self.done.others += 1;
                 reason.len()

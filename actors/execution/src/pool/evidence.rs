@@ -44,7 +44,7 @@ pub struct RunEvidence<'a> {
 
 impl RunEvidence<'_> {
     /// Names the origins of made files in the output, adds the difference from the expected output and the reason of
-    /// an unexpected failure, and cuts the output.
+    /// a failure, and cuts the output. A known failure gets these too, for `--show-known`.
     pub fn complete(&self, mut output: Output, mut judgement: Judgement) -> JudgedRun {
         let Self {
             case,
@@ -63,10 +63,7 @@ impl RunEvidence<'_> {
         }
         let difference = difference(case, &output, &judgement, expected);
         let is_failure = matches!(judgement.outcome, Outcome::Fail | Outcome::Crash);
-        if is_failure
-            && !case.expectation.allows(judgement.outcome)
-            && let Some(why) = &judgement.why
-        {
+        if is_failure && let Some(why) = &judgement.why {
             let reason = match &output.subtests {
                 // The subtests say better than the output why their file fails.
                 Some(subtests) if judgement.outcome == Outcome::Fail => Reason {
@@ -75,18 +72,17 @@ impl RunEvidence<'_> {
                 },
                 _ => self.reason(&output, why, difference.as_deref()),
             };
-            if let Some(place) = &reason.place
-                && let Some(file) = self.visible_file(place)
-                && let Some(excerpt) = excerpt(
-                    root,
-                    &file,
-                    place.line,
-                    self.time_of_source(place, &output, &judgement),
-                )
-            {
-                output.diagnosis_mut().source = Some(excerpt);
-            }
+            self.add_source(reason.place.as_ref(), &mut output, &judgement);
             judgement.why = Some(reason.to_string());
+        } else if judgement.outcome == Outcome::Pass
+            && let Some(subtests) = &output.subtests
+            && let Some(failing) = subtests.with_known_failures()
+        {
+            self.add_source(
+                self.place_of_first(&failing).as_ref(),
+                &mut output,
+                &judgement,
+            );
         }
         output.stdout.cut_to(cap);
         output.stderr.cut_to(cap);
@@ -94,16 +90,25 @@ impl RunEvidence<'_> {
             output,
             judgement,
             difference,
+            warm_attempt: None,
         }
     }
 
     /// Returns where the subtest that reports list first has failed.
     fn place_of_first(&self, subtests: &Subtests) -> Option<SourceLine> {
-        let line = flotilla_judge::unexpected_subtests(subtests)
-            .first()?
-            .line?;
-        let file = self.case.source_file()?.to_owned();
-        Some(SourceLine { file, line })
+        let unexpected = flotilla_judge::unexpected_subtests(subtests);
+        unexpected.first()?.place(self.case)
+    }
+
+    /// Adds the lines around the place of a failure to its output.
+    fn add_source(&self, place: Option<&SourceLine>, output: &mut Output, judgement: &Judgement) {
+        if let Some(place) = place
+            && let Some(file) = self.visible_file(place)
+            && let since = self.time_of_source(place, output, judgement)
+            && let Some(excerpt) = excerpt(self.root, &file, place.line, since)
+        {
+            output.diagnosis_mut().source = Some(excerpt);
+        }
     }
 
     /// Returns the file of a place, if it is a visible file of the tree, or the test itself. The test has chosen the place,
@@ -196,19 +201,18 @@ fn excerpt(
     })
 }
 
-/// Returns how an output differs from the expected one, if that explains an unexpected outcome.
+/// Returns how an output differs from the expected one, if that explains a failure.
 fn difference(
     case: &TestCase,
     output: &Output,
     judgement: &Judgement,
     expected: Option<&[u8]>,
 ) -> Option<String> {
-    // V8 also shows a difference for a test that should fail and passed. Reporting a mismatch would be wrong there.
-    if case.expectation.allows(judgement.outcome) || judgement.outcome == Outcome::Pass {
-        return None;
-    }
-    // A process that has crashed did not print everything.
-    if judgement.outcome == Outcome::Crash {
+    // V8 also shows a difference for a test that should fail and passed. Reporting a mismatch would be wrong there. A process
+    // that has crashed did not print everything.
+    let is_known_hang =
+        judgement.outcome == Outcome::Timeout && case.expectation.allows(Outcome::Timeout);
+    if is_known_hang || !matches!(judgement.outcome, Outcome::Fail | Outcome::Timeout) {
         return None;
     }
     let file = match &case.expected_file {

@@ -5,15 +5,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_judge::UnexpectedSubtest;
 use flotilla_messages::{
-    Cases, Comparison, Event, EventKind, FlakyTest, PeerShare, Reporter, RunEnd, StopReason,
-    Summary, TestName, TestReport,
+    Cases, Comparison, Counts, Event, EventKind, FlakyTest, Outcome, PeerShare, Reporter, RunEnd,
+    StopReason, SubtestStatus, Summary, TestName, TestReport,
 };
 
 use crate::record::Rerun;
 use crate::results::context::{BlockCount, Context};
 use crate::results::failed_tests::{FailedTests, joined};
-use crate::results::failure::seed_option;
+use crate::results::failure::{seed_option, unexpected_subtests};
 use crate::results::summary::{SubtestCounts, summary_line};
 use crate::text::format::{bytes, clause, counted};
 use crate::text::printable::on_one_line;
@@ -39,6 +40,10 @@ pub struct Ending {
     writes_list: bool,
     /// Whether the run has accepted the outputs of its failures.
     updates_expected: bool,
+    /// The command that updates the list of known failures; empty if there is none.
+    update_command: String,
+    /// The number of tests whose only unexpected result is that a known failure passes.
+    fixed: u64,
     /// How to run the failed tests again, if that is known.
     rerun: Option<Rerun>,
     skips: Skips,
@@ -74,6 +79,8 @@ impl Ending {
             is_brief,
             writes_list: context.shows.blocks == BlockCount::None,
             updates_expected: context.updates_expected,
+            update_command: context.update_command.clone(),
+            fixed: 0,
             rerun,
             skips: Skips::default(),
             leaks: Vec::new(),
@@ -87,6 +94,7 @@ impl Ending {
 
     fn end(&mut self, end: &RunEnd) {
         let mut lines = self.failures(end);
+        let first_sentence = lines.len();
         let mut flaky: Vec<&FlakyTest> = end.flaky.iter().collect();
         flaky.sort_by(|a, b| a.name.cmp(&b.name));
         lines.extend(flaky.into_iter().take(MAX_NAMED).map(flaky_line));
@@ -123,8 +131,17 @@ impl Ending {
                 .map(|omission| format!("Left out: {}", on_one_line(&omission.reason))),
         );
         lines.extend(notes(&end.summary));
+        // Commands are never broken, so that they can be copied.
+        for line in &mut lines[first_sentence..] {
+            *line = self.console.fitted(4, line);
+        }
         lines.extend(self.again(end));
-        lines.extend(self.subtests.line());
+        lines.extend(self.update(end));
+        lines.extend(
+            self.subtests
+                .line()
+                .map(|line| self.console.wrapped("", &line)),
+        );
         for line in &lines {
             self.console.line(line);
         }
@@ -148,6 +165,23 @@ impl Ending {
         };
         let last = self.console.styled(style, &self.console.wrapped("", &last));
         self.console.line(&last);
+        if end.is_accepted && counts.unexpected + counts.flaky_failures > 0 {
+            let line = self.console.wrapped("", &accepted_line(counts));
+            self.console.line(&self.console.styled(style, &line));
+        }
+    }
+
+    /// Returns how to update the list after known failures were fixed.
+    fn update(&self, end: &RunEnd) -> Option<String> {
+        if self.fixed == 0 || self.writes_list || self.update_command.is_empty() {
+            return None;
+        }
+        let fixed = format!("Fixed {}.", counted(self.fixed, "known failure"));
+        // The command would record the new failures as known ones.
+        if end.summary.counts.unexpected > self.fixed {
+            return Some(fixed);
+        }
+        Some(format!("{fixed} Update the list: {}", self.update_command))
     }
 
     /// Returns the causes of many failures, or a line for each of a few, unless their blocks are still in sight.
@@ -156,7 +190,7 @@ impl Ending {
             return Vec::new();
         };
         let mut lines = if failed.are_many() {
-            failed.causes(&self.console)
+            failed.causes("failure", &self.console)
         } else if self.is_brief {
             let headings = failed.headings(&self.console);
             let are_in_sight = headings.len() <= BLOCKS_IN_SIGHT && end.summary.elapsed < SHORT_RUN;
@@ -213,6 +247,8 @@ impl Ending {
     /// Returns the first tests without a verdict, below a heading with the reason.
     fn without_verdict(&self, end: &RunEnd) -> Vec<String> {
         let reason = match end.summary.stopped {
+            // The user has chosen the moment, so these are arbitrary tests, and the summary counts them.
+            Some(StopReason::Interrupted) if end.infra_errors.is_empty() => return Vec::new(),
             Some(reason) if !end.not_run.is_empty() => reason,
             _ => return Vec::new(),
         };
@@ -248,6 +284,7 @@ impl Reporter for Ending {
         if let EventKind::Finished(report) = &event.kind {
             self.skips.note(report);
             self.subtests.note(report);
+            self.fixed += u64::from(is_fixed(report));
             if let Some(comparison) = report.comparison() {
                 *self.compared.entry(comparison).or_default() += 1;
             }
@@ -273,6 +310,34 @@ impl Reporter for Ending {
             _ => {}
         }
     }
+}
+
+/// Whether all that is unexpected about a test is that it, or some of its subtests, passed.
+fn is_fixed(report: &TestReport) -> bool {
+    let subtests = unexpected_subtests(report);
+    let has_passed = |subtest: &UnexpectedSubtest<'_>| subtest.status == Some(SubtestStatus::Pass);
+    match report.outcome {
+        Outcome::Pass => !report.as_expected,
+        Outcome::Fail => !subtests.is_empty() && subtests.iter().all(has_passed),
+        _ => false,
+    }
+}
+
+/// Formats `Accepted 2 failures, 1 crash and 0 timeouts.`
+fn accepted_line(counts: &Counts) -> String {
+    let all = counts.failed() + counts.flaky_failures;
+    let failures = all.saturating_sub(counts.crashed + counts.timed_out);
+    let crashes = if counts.crashed == 1 {
+        "crash"
+    } else {
+        "crashes"
+    };
+    format!(
+        "Accepted {}, {} {crashes} and {}.",
+        counted(failures, "failure"),
+        counts.crashed,
+        counted(counts.timed_out, "timeout")
+    )
 }
 
 /// Returns sentences that explain the counts or the exit code.

@@ -4,6 +4,7 @@ pub mod blocks;
 pub mod echo;
 pub mod ending;
 pub mod header;
+pub mod known;
 pub mod matrix;
 pub mod repeats;
 pub mod styles;

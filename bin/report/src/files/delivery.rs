@@ -35,6 +35,8 @@ struct DeliveryState {
     written: Vec<PathBuf>,
     /// Whether the results are invalid, so that no report may present them.
     is_withheld: bool,
+    /// Whether a list or expected files have taken up every unexpected result.
+    is_accepted: bool,
 }
 
 /// What takes a report only once.
@@ -92,6 +94,16 @@ impl Delivery {
     /// of an earlier run are not taken for them.
     pub fn withhold(&self) {
         self.state().is_withheld = true;
+    }
+
+    /// Records that every unexpected result of a complete run was written to a list or to an expected file.
+    pub(super) fn accept(&self) {
+        self.state().is_accepted = true;
+    }
+
+    /// Whether the results were [accepted](flotilla_messages::RunEnd::is_accepted).
+    pub fn is_accepted(&self) -> bool {
+        self.state().is_accepted
     }
 
     pub(super) fn is_withheld(&self) -> bool {

@@ -22,7 +22,8 @@ use flotilla_suites::{DEFAULT_VARIANT, ListedEntry, ListedTest, TestPart, listed
 use super::subtest_lines::EndedSubtests;
 use super::{ReportFile, outlook};
 use crate::results::context::Context;
-use crate::text::format::counted;
+use crate::text::format::{counted, cut};
+use crate::text::terminal::columns;
 
 /// The first line of a new list.
 const HEADING: &str = "# Tests that did not pass, written by runner --write-expectations.";
@@ -211,12 +212,13 @@ impl Expectations {
             });
             counted(tests.count(), "test")
         };
+        let unrecorded = self.skipped_by_list.get() + self.unrun.len() as u64;
         let outlook = if self.is_overridden {
             "may not pass, as later files of --expectations override this one".into()
         } else if self.keeps_shared_line.get() {
             "may not pass, as lines about these tests and others were kept".into()
         } else {
-            outlook(end, self.skipped_by_list.get() + self.unrun.len() as u64)
+            outlook(end, unrecorded, &self.file.delivery)
         };
         match self.old {
             OldList::Updated(_) => {
@@ -486,7 +488,11 @@ fn changes(old: &[u8], new: &[u8]) -> String {
             .lines()
             .filter(|line| !other.contains(line) && name_in(line).is_some());
         for line in lines.by_ref().take(MAX_CHANGES) {
-            text.push_str(&format!("\n  {sign} {}", untrusted_text(line, SHORT)));
+            let line = format!("  {sign} {}", untrusted_text(line, SHORT));
+            text.push_str(&format!(
+                "\n{}",
+                cut(&line, columns().unwrap_or(usize::MAX))
+            ));
         }
         if let more @ 1.. = lines.count() {
             text.push_str(&format!("\n  ... and {more} more {what}"));

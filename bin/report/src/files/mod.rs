@@ -251,20 +251,18 @@ impl ReportFiles {
     }
 }
 
-/// Says whether a run would pass after files were updated, if its tests ended as in this one. `unmended` is the number
-/// of tests that would still count against it.
-fn outlook(end: &RunEnd, unmended: u64) -> String {
-    if unmended > 0 {
-        format!(
-            "would not pass: this does not mend {}",
-            counted(unmended, "test")
-        )
+/// Accepts the results of a run if it is complete and all its unexpected ones were recorded. Returns whether a new run would pass,
+/// in words. `unrecorded` is the number of tests that would still count against it.
+fn outlook(end: &RunEnd, unrecorded: u64, delivery: &Delivery) -> String {
+    if unrecorded > 0 {
+        format!("would still fail in {}", counted(unrecorded, "test"))
     } else if let Some(gaps) = end.conclusion().incomplete_because() {
         format!(
             "may not pass, as this one is incomplete: {}",
             on_one_line(&gaps)
         )
     } else {
+        delivery.accept();
         "would pass".into()
     }
 }

@@ -249,8 +249,10 @@ impl Regenerate {
             self.console
                 .line(&format!("{} changed.", counted(changed, "expected file")));
         }
-        self.console
-            .line(&format!("A new run {}.", outlook(end, unmended)));
+        self.console.line(&format!(
+            "A new run {}.",
+            outlook(end, unmended, &self.delivery)
+        ));
     }
 }
 

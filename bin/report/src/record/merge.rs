@@ -6,7 +6,7 @@ use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::{RunStats, TestName};
 
 use super::RecordError;
-use super::form::run::{EndForm, StartForm};
+use super::form::run::{BuildForm, EndForm, RunInfo, StartForm};
 use super::form::{CountsForm, EventLine, LineBody, TestForm, TestKey, micros};
 use super::lines::LogCost;
 use super::reader::{RunReader, RunState};
@@ -108,6 +108,7 @@ pub fn merge(store: &RecordStore, mut parts: Vec<RunReader>) -> Result<u64, Reco
         start.run.label = None;
         // The options of the first part would debug another configuration.
         start.run.test_command.clear();
+        start.run.update_command.clear();
         start.run.matrix = matrix;
     }
     merger.parts = parts;
@@ -133,7 +134,8 @@ fn labels(parts: &[RunReader]) -> Vec<String> {
     let own_label = |part: &RunReader| {
         let info = part.info();
         let is_known = !info.configuration.is_empty();
-        let default = is_known.then(|| format!("{} {}", info.platform, info.configuration));
+        let default =
+            is_known.then(|| format!("{} {}", info.platform, portable_configuration(info)));
         let given = info
             .label
             .as_deref()
@@ -232,13 +234,16 @@ impl Merger {
         if start.run.shard.is_none() && all.run.selection != start.run.selection {
             all.run.selection = format!("{} + {}", all.run.selection, start.run.selection);
         }
+        // The shards of one configuration may find their engine in different places.
+        let is_matrix = !self.labels.is_empty();
+        let engine_name = |build: &BuildForm| is_matrix.then(|| build.engine.clone());
         let known: HashSet<_> = all
             .builds
             .iter()
-            .map(|build| (&build.product, &build.variants))
+            .map(|build| (&build.product, &build.variants, engine_name(build)))
             .collect();
         let mut new = start.builds;
-        new.retain(|build| !known.contains(&(&build.product, &build.variants)));
+        new.retain(|build| !known.contains(&(&build.product, &build.variants, engine_name(build))));
         all.builds.extend(new);
     }
 
@@ -371,6 +376,7 @@ impl Merger {
         all.not_run = all.not_run.saturating_add(end.not_run);
         all.all_listed &= end.all_listed;
         all.timeout_fails |= end.timeout_fails;
+        all.accepted &= end.accepted;
         all.infrastructure_errors.extend(end.infrastructure_errors);
         all.peers.extend(end.peers);
         all.omissions.extend(end.omissions);
@@ -431,10 +437,21 @@ fn check_shards(parts: &[&RunReader], label: Option<&String>) -> Result<(), Reco
     )))
 }
 
+/// Returns the configuration of a run without the directory of an engine outside the tree, which differs between machines.
+fn portable_configuration(info: &RunInfo) -> String {
+    let mut words = Vec::from_iter(info.configuration.split(' '));
+    for word in words.iter_mut().take_while(|word| !word.starts_with('-')) {
+        if word.starts_with('/') || word.contains(":/") {
+            *word = word.rsplit('/').next().unwrap_or_default();
+        }
+    }
+    words.join(" ")
+}
+
 /// Fails unless the parts with one label tested the same thing.
 fn check_alike(parts: &[&RunReader]) -> Result<(), RecordError> {
     same(parts, "configurations of runs with one --label", &|part| {
-        Some(part.info().configuration.clone())
+        Some(portable_configuration(part.info()))
     })?;
     // Whole runs may divide the tests or the variants among them; shards divide one list of tests.
     same(parts, "variants", &|part| {

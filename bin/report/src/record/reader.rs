@@ -380,6 +380,7 @@ impl RunReader {
                     infra_errors: each(form.infrastructure_errors),
                     omissions: each(form.omissions),
                     cause: form.reason,
+                    is_accepted: form.accepted,
                     ..end
                 }))
             }

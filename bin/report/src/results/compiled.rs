@@ -125,7 +125,7 @@ impl FailedFiles {
 }
 
 /// Removes the files of all runs but the last ones. What cannot be removed now may be removed by the next run.
-fn remove_old(place: &Path) {
+pub(crate) fn remove_old(place: &Path) {
     let Ok(entries) = place.read_dir() else {
         return;
     };

@@ -30,6 +30,8 @@ pub struct ShownOutput {
     pub failed: bool,
     /// Of the others.
     pub passed: bool,
+    /// Whether known failures are shown at the end.
+    pub known: bool,
     /// How many failures our own styles show.
     pub blocks: BlockCount,
     /// Whether a block has the engine's own command on a terminal too. In a pipe it always has.
@@ -41,6 +43,7 @@ impl Default for ShownOutput {
         Self {
             failed: true,
             passed: false,
+            known: false,
             blocks: BlockCount::Few,
             command: false,
         }
@@ -70,6 +73,10 @@ pub struct Context {
     pub again_env: BTreeMap<String, String>,
     /// The shortest command that does the same where the run was started; empty if none is known.
     pub test_command: String,
+    /// The command that updates the list of known failures for the same tests; empty if there is no such list.
+    pub update_command: String,
+    /// Where the lists of the tests of each cause are written, if they are.
+    pub cause_lists: Option<PathBuf>,
     /// Whether the run updates the files of expected output.
     pub updates_expected: bool,
     /// What chose the tests, apart from the shard: [`RunInfo::selection`].
@@ -107,6 +114,7 @@ impl Context {
             again_argv: self.again.iter().map(text_of).collect(),
             again_env: self.again_env.clone(),
             test_command: self.test_command.clone(),
+            update_command: self.update_command.clone(),
             shard: (count > 1).then_some(ShardForm {
                 number: index + 1,
                 count,
@@ -143,6 +151,8 @@ impl Context {
             again: words(&info.again_argv),
             again_env: info.again_env.clone(),
             test_command: info.test_command.clone(),
+            update_command: info.update_command.clone(),
+            cause_lists: None,
             updates_expected: false,
             shard: info.shard.as_ref().map_or((0, 1), |shard| {
                 (shard.number.saturating_sub(1), shard.count)

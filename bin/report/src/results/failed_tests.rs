@@ -1,7 +1,7 @@
 //! The failed tests of a run, as its end lists them: one by one, or by their causes if there are many.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_messages::name::typed;
 use flotilla_messages::{Outcome, Place, TestName, TestReport};
@@ -9,7 +9,8 @@ use flotilla_suites::TEST262;
 use unicode_width::UnicodeWidthStr;
 
 use crate::results::failure;
-use crate::text::format::{counted, shortened};
+use crate::text::format::{clause, counted, cut, shortened};
+use crate::text::printable::on_one_line;
 use crate::text::stream::{Console, Style};
 
 /// The most failures that all get a block.
@@ -23,6 +24,8 @@ const MAX_CAUSES: usize = 8;
 const MAX_EXAMPLES: usize = 2;
 /// The most columns of a cause.
 const MAX_CAUSE_COLUMNS: usize = 150;
+/// The most columns of a test's message in a log.
+const MAX_MESSAGE_COLUMNS: usize = 300;
 
 /// The tests whose outcome was not expected, with the reason of each.
 #[derive(Debug, Default)]
@@ -33,8 +36,10 @@ struct FailedTest {
     verdict: &'static str,
     /// The outcome and the reason, on one line.
     summary: String,
-    /// What the failure has in common with the others of its group.
-    cause: String,
+    /// The first line of the message.
+    message: String,
+    /// What the failure has in common with the others of its group, if anything.
+    cause: Option<String>,
     /// The seed in the test's command, if it has one.
     seed: Option<i64>,
 }
@@ -42,9 +47,13 @@ struct FailedTest {
 impl FailedTests {
     /// Adds a test, unless its outcome was expected.
     pub fn note(&mut self, report: &TestReport) {
-        if report.as_expected {
-            return;
+        if !report.as_expected {
+            self.add(report);
         }
+    }
+
+    /// Adds a test, whatever was expected of it.
+    pub fn add(&mut self, report: &TestReport) {
         let all = if report.earlier.is_empty() {
             String::new()
         } else {
@@ -58,7 +67,8 @@ impl FailedTests {
             FailedTest {
                 verdict: report.verdict().as_str(),
                 summary: format!("{}{all}", failure::summary(report)),
-                cause: failure::cause(report),
+                message: failure::message(report),
+                cause: failure::shared_cause(report),
                 seed: report.case.as_ref().and_then(|case| case.random_seed),
             },
         );
@@ -96,65 +106,128 @@ impl FailedTests {
         self.alike().len() > MAX_BLOCKS
     }
 
-    /// Returns the heading of each block.
+    /// Returns the number of files.
+    pub fn count_files(&self) -> usize {
+        BTreeSet::from_iter(self.0.keys().map(TestName::path)).len()
+    }
+
+    /// Returns the heading of each block, with its message below.
     pub fn headings(&self, console: &Console) -> Vec<String> {
-        let groups = self.alike().into_iter();
+        let mut lines = Vec::new();
+        for ((_, verdict, _), names) in self.alike() {
+            let message = message_line("  ", &self.0[&names[0]].message, console);
+            lines.push(heading(verdict, &names, console) + &clause("\n", message, ""));
+        }
+        lines
+    }
+
+    /// Returns the tests of each cause, the largest cause first. Those without one come last.
+    fn groups(&self) -> Vec<Group<'_>> {
+        let mut groups: BTreeMap<Option<&str>, Group<'_>> = BTreeMap::new();
+        for (name, test) in &self.0 {
+            let cause = test.cause.as_deref();
+            let group = groups.entry(cause).or_default();
+            group.cause = cause;
+            group.count += 1;
+            group.files.entry(name.path()).or_insert(&test.message);
+        }
+        let mut groups = Vec::from_iter(groups.into_values());
+        groups.sort_by_key(|group| (group.cause.is_none(), Reverse(group.count)));
         groups
-            .map(|((_, verdict, _), names)| heading(verdict, &names, console))
+    }
+
+    /// Returns the files of each cause that [`Self::causes`] may name, in the same order.
+    pub fn files_by_cause(&self) -> Vec<Vec<String>> {
+        let groups = self.groups().into_iter().take(MAX_LISTED);
+        let causes = groups.filter(|group| group.cause.is_some());
+        causes
+            .map(|group| Vec::from_iter(group.files.into_keys()))
             .collect()
     }
 
-    /// Returns the causes, the largest first, each with its count and some of its files.
-    pub fn causes(&self, console: &Console) -> Vec<String> {
-        let mut causes: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-        for (name, test) in &self.0 {
-            causes.entry(&test.cause).or_default().push(name.path());
-        }
-        let mut causes = Vec::from_iter(causes);
-        causes.sort_by_key(|(_, paths)| Reverse(paths.len()));
-        let mut files = Vec::from_iter(self.0.keys().map(TestName::path));
-        files.dedup();
+    /// Returns the causes, the largest first, each with its count and some of its files. `noun` is what the tests are called.
+    pub fn causes(&self, noun: &str, console: &Console) -> Vec<String> {
+        let mut groups = self.groups();
+        let unrelated = groups.pop_if(|group| group.cause.is_none());
+        let files = self.count_files();
+        let causes =
+            (!groups.is_empty() && unrelated.is_none()).then(|| counted(groups.len(), "cause"));
         let title = format!(
-            "{} in {}, with {}:",
-            counted(self.count(), "failure"),
-            counted(files.len(), "file"),
-            counted(causes.len(), "cause")
+            "{} in {}{}:",
+            counted(self.count(), noun),
+            counted(files, "file"),
+            clause(", with ", causes, "")
         );
-        let (max_causes, max_examples) = match files.len() {
+        let (max_causes, max_examples) = match files {
             ..=MAX_LISTED => (MAX_LISTED, MAX_LISTED),
             _ => (MAX_CAUSES, MAX_EXAMPLES),
         };
-        let others = causes.split_off(causes.len().min(max_causes));
+        let others = groups.split_off(groups.len().min(max_causes));
 
         // The counts are a column, and everything else begins behind it.
         let width = self.count().to_string().len() + 2;
-        let indent = " ".repeat(width + 2);
         let mut lines = vec![console.styled(Style::Strong, &title)];
-        for (cause, mut paths) in causes {
-            let cause = shortened(
-                cause.strip_prefix("FAIL: ").unwrap_or(cause),
-                MAX_CAUSE_COLUMNS,
-            );
-            let cause = console.wrapped(&indent, &cause);
-            let cause = console.styled(Style::Bad, cause.trim_start());
-            lines.push(format!("{:width$}  {cause}", paths.len()));
-            paths.dedup();
-            if paths.len() > max_examples {
-                // Any files will do, and short names fit a line.
-                paths.sort_by_key(String::len);
-            }
-            for path in paths.iter().take(max_examples) {
-                lines.push(format!("{indent}  {}", typed(path)));
-            }
+        for group in groups {
+            lines.extend(group.lines(width, max_examples, console));
         }
-        if let more @ 1.. = others.iter().map(|(_, paths)| paths.len()).sum::<usize>() {
+        if let more @ 1.. = others.iter().map(|group| group.count).sum::<usize>() {
             lines.push(format!(
                 "{more:width$}  with {}",
                 counted(others.len(), "other cause")
             ));
         }
+        if let Some(group) = unrelated {
+            lines.extend(group.lines(width, max_examples.max(MAX_CAUSES), console));
+        }
         lines
     }
+}
+
+/// The failures with one cause, or those without any.
+#[derive(Default)]
+struct Group<'a> {
+    cause: Option<&'a str>,
+    /// The number of tests.
+    count: usize,
+    /// The message of each file, by its name.
+    files: BTreeMap<String, &'a str>,
+}
+
+impl Group<'_> {
+    /// Returns the count in a column of this width, the cause, and some of the files.
+    fn lines(&self, width: usize, max_examples: usize, console: &Console) -> Vec<String> {
+        let indent = " ".repeat(width + 2);
+        let title = match self.cause {
+            Some(cause) => {
+                let plain = cause
+                    .strip_prefix("FAIL: ")
+                    .or(cause.strip_prefix("XFAIL: "));
+                let cause = shortened(plain.unwrap_or(cause), MAX_CAUSE_COLUMNS);
+                console.styled(Style::Bad, console.wrapped(&indent, &cause).trim_start())
+            }
+            None => "with a wrong value, and no known common cause".into(),
+        };
+        let mut lines = vec![format!("{:width$}  {title}", self.count)];
+        let mut files = Vec::from_iter(&self.files);
+        if files.len() > max_examples {
+            // Any files will do, and short names fit a line.
+            files.sort_by_key(|(path, _)| path.len());
+        }
+        for (path, message) in files.into_iter().take(max_examples) {
+            lines.push(format!("{indent}  {}", typed(path)));
+            if !self.cause.is_some_and(|cause| cause.ends_with(message)) {
+                lines.extend(message_line(&format!("{indent}    "), message, console));
+            }
+        }
+        lines
+    }
+}
+
+/// Formats the message of a listed test, on one row.
+fn message_line(indent: &str, message: &str, console: &Console) -> Option<String> {
+    let line = format!("{indent}{}", on_one_line(message));
+    let line = cut(&line, console.columns().unwrap_or(MAX_MESSAGE_COLUMNS));
+    (!message.is_empty()).then(|| console.styled(Style::Faint, &line))
 }
 
 /// Formats the verdict and the name of tests of one file: `FAIL  test262/a [sloppy, strict]`. A single test has the name
@@ -164,7 +237,9 @@ pub fn heading(verdict: &str, names: &[TestName], console: &Console) -> String {
         [] => return String::new(),
         [only] => (only.to_string(), String::new()),
         [first, ..] => {
-            let labels = Vec::from_iter(names.iter().map(label)).join(", ");
+            let labels = Vec::from_iter(names.iter().map(label));
+            let has_commas = labels.iter().any(|label| label.contains(','));
+            let labels = labels.join(if has_commas { "; " } else { ", " });
             (typed(&first.path()).into_owned(), format!(" [{labels}]"))
         }
     };
@@ -214,7 +289,7 @@ mod tests {
 
     fn causes(tests: impl IntoIterator<Item = (String, String)>) -> String {
         let console = Console::over(std::io::sink(), false).with_columns(|| Some(40));
-        failed(tests).causes(&console).join("\n")
+        failed(tests).causes("failure", &console).join("\n")
     }
 
     #[test]

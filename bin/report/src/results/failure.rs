@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use flotilla_judge::UnexpectedSubtest;
 use flotilla_messages::confinement::{PEERS_CONFINE, denial};
 use flotilla_messages::output::cut_note;
-use flotilla_messages::{Captured, Exit, Outcome, Reason, TestReport, shell_words};
+use flotilla_messages::{Captured, Exit, Outcome, Reason, TestReport, is_vague, shell_words};
 
 use crate::results::context::{Context, Extent};
 use crate::text::format::{clause, seconds};
@@ -273,19 +273,41 @@ pub fn summary(report: &TestReport) -> String {
         .to_owned()
 }
 
-/// Returns what failures of one group have in common: the outcome, and the [cause](flotilla_messages::Reason::cause).
+/// Returns what failures of one group have in common: the outcome, and the [cause](flotilla_messages::Reason::cause). If the message
+/// has no cause, only failures with the same message are alike.
 pub fn cause(report: &TestReport) -> String {
-    let compared = clause(" (", report.comparison(), ")");
-    let mut reason = report.reason();
-    // Subtests have names of their own, and one cause gives them the same message.
-    if let Some(first) = unexpected_subtests(report).first()
-        && report.outcome == Outcome::Fail
-    {
-        reason = Some(Reason::parse(&first.summary()));
+    shared_cause(report).unwrap_or_else(|| format!("{}: {}", report.verdict(), message(report)))
+}
+
+/// As [`cause`], but returns `None` if the message [says nothing](is_vague) without its values.
+pub fn shared_cause(report: &TestReport) -> Option<String> {
+    let cause = first_reason(report).map(|reason| reason.cause());
+    let cause = cause.as_deref().map(without_uncaught);
+    if cause.is_some_and(is_vague) {
+        return None;
     }
-    let cause = reason.map(|reason| reason.cause());
-    let cause = clause(": ", cause.as_deref().map(without_uncaught), "");
-    format!("{}{compared}{cause}", report.verdict())
+    let compared = clause(" (", report.comparison(), ")");
+    Some(format!(
+        "{}{compared}{}",
+        report.verdict(),
+        clause(": ", cause, "")
+    ))
+}
+
+/// Returns the first line of a failure's message, which is empty if there is none.
+pub fn message(report: &TestReport) -> String {
+    let message = first_reason(report)
+        .map(|reason| reason.message)
+        .unwrap_or_default();
+    without_uncaught(message.lines().next().unwrap_or_default()).to_owned()
+}
+
+fn first_reason(report: &TestReport) -> Option<Reason> {
+    // Subtests have names of their own, and one cause gives them the same message.
+    match unexpected_subtests(report).first() {
+        Some(first) if report.outcome == Outcome::Fail => Some(Reason::parse(&first.summary())),
+        _ => report.reason(),
+    }
 }
 
 /// Returns an error without the words by which the judge or the harness of test262 says that it has ended the test.

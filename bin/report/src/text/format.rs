@@ -73,6 +73,15 @@ pub fn shortened(text: &str, columns: usize) -> Cow<'_, str> {
     Cow::Owned(format!("{}…{}", &text[..first], &text[text.len() - last..]))
 }
 
+/// Cuts the end off a text that has more than this many columns, and marks that with "…".
+pub fn cut(text: &str, columns: usize) -> Cow<'_, str> {
+    if text.width() <= columns {
+        return Cow::Borrowed(text);
+    }
+    let kept = taken(text.chars(), columns.saturating_sub(1));
+    Cow::Owned(format!("{}…", &text[..kept]))
+}
+
 /// Returns how many bytes the first of these characters have that fit the columns.
 fn taken(chars: impl Iterator<Item = char>, columns: usize) -> usize {
     let mut width = 0;

@@ -121,12 +121,21 @@ impl Console {
         textwrap::fill(line, self.wrapping(indent).initial_indent(indent))
     }
 
-    /// Returns a text whose lines are broken in the same way. The further rows of each begin after `hanging` columns.
+    /// Returns a text whose lines are broken in the same way. The further rows of an indented line begin after at least
+    /// `hanging` columns.
     pub fn fitted(&self, hanging: usize, text: &str) -> String {
         if self.columns().is_none() {
             return text.to_owned();
         }
-        textwrap::fill(text, self.wrapping(&" ".repeat(hanging)))
+        let mut lines = Vec::new();
+        for line in text.split('\n') {
+            let hanging = match line.len() - line.trim_start().len() {
+                0 => hanging.min(4),
+                indent => hanging.max(indent),
+            };
+            lines.push(textwrap::fill(line, self.wrapping(&" ".repeat(hanging))));
+        }
+        lines.join("\n")
     }
 
     fn wrapping<'a>(&self, indent: &'a str) -> textwrap::Options<'a> {

@@ -4,14 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flotilla_messages::{
-    Cases, Event, EventKind, Exit, Outcome, RunEnd, Shortcut, TestName, TestReport, untrusted_text,
+    Cases, Event, EventKind, Exit, Outcome, Reason, RunEnd, Shortcut, TestName, TestReport,
+    untrusted_text,
 };
 use flotilla_suites::Provenance;
 use serde::Serialize;
 
 use super::trail::{MachineParts, TimeSpent, TrailStep, Trails};
 use super::{Sheet, machine, time};
-use crate::results::failure::{MAX_SUBTESTS, further_subtests};
+use crate::results::failure::{MAX_SUBTESTS, further_subtests, without_uncaught};
 use crate::results::summary::SubtestCounts;
 use crate::text::format::clause;
 
@@ -388,6 +389,21 @@ impl Finding {
         self.failed_repeats.is_some() || !self.past.changes().is_empty()
     }
 
+    /// Whether the details of two modes or variants are the same, apart from their times.
+    pub fn agrees_with(&self, other: &Self) -> bool {
+        let details = |finding: &Self| {
+            let mut timeless = finding.clone();
+            timeless.time = None;
+            for earlier in &mut timeless.past.earlier {
+                earlier.duration = None;
+            }
+            let mut sheet = Sheet::default();
+            timeless.write(&mut sheet);
+            (finding.showing.verdict, sheet.text)
+        };
+        details(self) == details(other)
+    }
+
     /// Whether the test needed a machine.
     pub fn was_to_run(&self) -> bool {
         self.showing.verdict != SKIPPED
@@ -415,7 +431,11 @@ impl Finding {
                 .map(String::from),
         );
         sheet.rows("subtests", self.subtests.clone());
-        sheet.rows("output", self.output.clone());
+        let reason = Reason::parse(self.reason.as_deref().unwrap_or_default());
+        let message = without_uncaught(&reason.message);
+        let mut output = self.output.clone();
+        output.retain(|line| message.is_empty() || !line.contains(message));
+        sheet.rows("output", output);
         sheet.rows(
             "flaky",
             self.failed_repeats

@@ -155,13 +155,18 @@ impl TestAnswer {
             sheet.rows("reason", self.absent.clone());
             sheet.row("command", &run.command);
         }
-        for (number, finding) in self.results.iter().take(MAX_NAMED).enumerate() {
-            sheet.line(&finding.headline());
-            if number < MAX_DETAILED {
-                finding.write(sheet);
+        let named = &self.results[..self.results.len().min(MAX_NAMED)];
+        let mut groups = 0;
+        for alike in named.chunk_by(Finding::agrees_with) {
+            for finding in alike {
+                sheet.line(&finding.headline());
             }
+            if groups < MAX_DETAILED {
+                alike[0].write(sheet);
+            }
+            groups += 1;
         }
-        if self.results.len() > MAX_DETAILED {
+        if groups > MAX_DETAILED || self.results.len() > MAX_NAMED {
             let all = self.results.len();
             let unexpected = self.results.iter().filter(|one| one.unexpected).count();
             sheet.line(&format!(

@@ -28,7 +28,7 @@ pub(super) fn console_of_style(console: &ConsoleOutput) -> Console {
 }
 
 /// Whether the first and the last lines say no more than our own styles need. `--verbose` asks for more.
-pub(super) fn is_brief(console: &ConsoleOutput) -> bool {
+pub(crate) fn is_brief(console: &ConsoleOutput) -> bool {
     let is_own_style = matches!(
         console.progress,
         None | Some(ProgressStyle::Bar | ProgressStyle::Plain | ProgressStyle::None)
@@ -81,9 +81,10 @@ fn novelty(known: &KnownResults, report: &TestReport) -> Option<String> {
         _ if outcome == report.outcome && !last.has_failed => return None,
         // The history does not know which subtests have failed.
         _ if outcome == report.outcome && report.subtests().is_some() => return None,
-        (_, 0) if outcome == report.outcome => format!("Not new: {outcome} since its first run."),
+        // The history has only outcomes, so it cannot tell whether this is the same failure.
+        (_, 0) if outcome == report.outcome => "No pass is on record.".into(),
         (_, since) if outcome == report.outcome => {
-            format!("Not new: {outcome} since {}.", format::date(since))
+            format!("It has not passed since {}.", format::date(since))
         }
         (Outcome::Pass, _) => "New: it passed in its last run.".into(),
         _ => format!("New: its last outcome was {outcome}."),
@@ -126,6 +127,7 @@ pub fn shown(
     let shown = ShownOutput {
         failed: whose.includes_failed(),
         passed: whose.includes_passed(),
+        known: console.show_known,
         blocks: match console.show_output {
             Some(_) => BlockCount::All,
             None if writes_list => BlockCount::None,

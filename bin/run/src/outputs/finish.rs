@@ -36,6 +36,8 @@ pub(super) struct Closing {
     /// The last event, whose end is replaced by `end`.
     pub last: Event,
     pub end: RunEnd,
+    /// Whether the run passes once all its unexpected results are recorded.
+    pub may_accept: bool,
 }
 
 /// Ends all outputs with `closing.end`. The live reporters have already seen `closing.last`.
@@ -51,6 +53,10 @@ pub(super) async fn finish(mut closing: Closing) -> Finished {
     closing.note_losses();
     closing.write_documents();
     closing.conclude(Stage::Update);
+    if closing.may_accept && closing.files.delivery.is_accepted() {
+        closing.end.is_accepted = true;
+        closing.write_documents();
+    }
     closing.settle();
     closing
         .recording

@@ -10,6 +10,7 @@ mod recording;
 mod relay;
 mod reporters;
 
+pub(crate) use self::console::is_brief;
 pub use self::console::{keys, shown};
 pub use self::finish::{Finished, interrupted};
 pub use self::page::{check_output_name, open_in_browser};

@@ -10,9 +10,9 @@ use flotilla_os::{PathExt, ReadRoot};
 use flotilla_report::record::Encoder;
 use flotilla_report::{
     CUTOFF, Commands, Completion, Conformance, Console, Context, Ending, Expectations, Explain,
-    Flakiness, Github, Header, Json, Junit, Keep, Matrix, MatrixReporter, OldList, ProgressStyle,
-    Regenerate, ReportError, ReportFile, ReportFiles, Rerun, Schedule, Scorer, SystemMemory, Tap,
-    Times, WithoutOutput, WptReport,
+    Flakiness, Github, Header, Json, Junit, Keep, KnownFailures, Matrix, MatrixReporter, OldList,
+    ProgressStyle, Regenerate, ReportError, ReportFile, ReportFiles, Rerun, Schedule, Scorer,
+    SystemMemory, Tap, Times, WithoutOutput, WptReport,
 };
 use flotilla_suites::expectations::may_be_plain_list;
 use flotilla_suites::{Products, Repeats, proposed};
@@ -141,6 +141,10 @@ impl<'a> Reporters<'a> {
     /// Adds the last lines. `rerun` tells how to run the failed tests again.
     pub fn add_summary(&self, rerun: Option<Rerun>) {
         if let Some(console) = &self.outputs.console {
+            if self.context.shows.known {
+                let known = KnownFailures::new(console_of_style(console), self.context.clone());
+                self.add(Stage::Summary, known);
+            }
             let ending = Ending::new(
                 console_of_style(console),
                 Arc::clone(&self.cases),
@@ -391,6 +395,7 @@ impl<'a> Reporters<'a> {
             recording: self.recording,
             last,
             end,
+            may_accept: !self.outputs.keeps_exit_code,
         })
         .await
     }

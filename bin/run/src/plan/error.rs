@@ -63,6 +63,14 @@ pub enum PlanError {
         /// `FILE:LINE: TEST` for each.
         places: Vec<String>,
     },
+    /// A name does not exist, and the user has probably meant something else.
+    #[error("{source}\nhelp: {help}")]
+    WithHelp {
+        /// What is wrong with the name.
+        source: Box<PlanError>,
+        /// What to do instead.
+        help: String,
+    },
     /// The test is named with a variant that it does not have.
     #[error(
         "no test matches '{0}': it does not run in this variant, or --variants does not select that"
@@ -175,7 +183,7 @@ impl PlanError {
             Self::Preparation(error) => error.exit_code(),
             Self::Open(error) => error.exit_code(),
             Self::Product(_, error) => error.exit_code(),
-            Self::InList { source, .. } => source.exit_code(),
+            Self::InList { source, .. } | Self::WithHelp { source, .. } => source.exit_code(),
             Self::Unreadable(_) | Self::NoData(_) | Self::Engine(_) | Self::History(_) => {
                 ExitCode::Broken
             }

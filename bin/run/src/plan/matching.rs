@@ -7,7 +7,7 @@ use flotilla_suites::{EngineError, OpenError, Products};
 
 use super::error::PlanError;
 use super::names::PrintedNames;
-use crate::request::{Recalled, Request, Subject};
+use crate::request::{Recalled, Request, Selection, Subject};
 use crate::tree::engines::NoGoogleTest;
 use crate::tree::left_out::{self, Lacking};
 
@@ -76,7 +76,32 @@ pub(super) fn explained(error: PlanError, request: &Request) -> PlanError {
                 suites,
             })
         }
-        other => other,
+        other => match help_for_unknown(other.unknown_names(), selection) {
+            Some(help) => PlanError::WithHelp {
+                source: Box::new(other),
+                help,
+            },
+            None => other,
+        },
+    }
+}
+
+/// Returns advice for TESTS of which `unknown` select nothing, if they look like a common mistake.
+fn help_for_unknown(unknown: &[String], selection: &Selection) -> Option<String> {
+    let word = unknown.first()?;
+    if !selection.may_be_part || !word.chars().all(char::is_alphanumeric) {
+        return None;
+    }
+    match &selection.tests[..] {
+        [first, ..]
+            if ["report", "replay", "merge", "export", "import"].contains(&first.as_str()) =>
+        {
+            Some(format!("did you mean 'runner runs {first}'?"))
+        }
+        [_, _, ..] => Some(format!(
+            "only a single word selects by a part of the name; write '*{word}*'"
+        )),
+        _ => None,
     }
 }
 

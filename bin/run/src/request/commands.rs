@@ -8,7 +8,9 @@ use std::path::Path;
 use flotilla_messages::{System, shell_words};
 use flotilla_options::{Values, keys, option_words, shortened, words_of};
 use flotilla_report::Rerun;
+use flotilla_report::format::command_line;
 use flotilla_report::record::{RequestForm, RunRef};
+use flotilla_suites::expectations::may_be_plain_list;
 use flotilla_suites::{SelectOptions, SuiteOptions};
 
 use super::{Builds, Invocation, MAX_FAILURES, Request};
@@ -79,6 +81,23 @@ impl Request {
             limit: NonZeroU64::new(limit.unwrap_or(MAX_FAILURES)),
             page: self.outputs.record.then(|| self.page_command()),
         }
+    }
+
+    /// Returns the command that runs the same tests and updates the list of known failures, if the run has such a list.
+    pub fn update_command(&self) -> Option<String> {
+        let mut lists = self.subject.suites.expectations.iter();
+        lists.find(|list| may_be_plain_list(list))?;
+        let mut words = self.selection.words_of_names();
+        let tests = &self.selection.tests;
+        if tests.iter().map(|test| test.len() + 1).sum::<usize>() <= MAX_TESTS_LEN {
+            words.extend(test_words(tests));
+        }
+        words.push("--write-expectations".into());
+        Some(format!(
+            "{} {}",
+            self.test_command(&[]),
+            command_line(words)
+        ))
     }
 
     /// Returns the command that opens the page of the last run, in the current directory.
@@ -229,14 +248,20 @@ impl Request {
     }
 }
 
-/// Returns `--rerun-failed` with TESTS. Further options can follow these words, so they have no `--`.
-fn rerun_words(tests: &[String]) -> Vec<OsString> {
+/// Returns TESTS as words that further options can follow, so without `--`.
+fn test_words(tests: &[String]) -> Vec<OsString> {
     let mut words = Vec::new();
     for test in tests {
         // A selector may begin with `./`, and is then no option.
         let start = if test.starts_with('-') { "./" } else { "" };
         words.push(OsString::from(format!("{start}{test}")));
     }
+    words
+}
+
+/// Returns `--rerun-failed` with TESTS.
+fn rerun_words(tests: &[String]) -> Vec<OsString> {
+    let mut words = test_words(tests);
     let is_ambiguous = words.first().is_some_and(|first| looks_like_run(first));
     words.insert(
         if is_ambiguous { words.len() } else { 0 },

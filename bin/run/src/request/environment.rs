@@ -38,6 +38,11 @@ pub struct Environment {
 }
 
 impl Environment {
+    /// Returns the directory for the lists of tests that `--show-known` writes.
+    pub fn cause_lists(&self) -> Option<PathBuf> {
+        Some(self.cache_directory.as_ref()?.join("causes"))
+    }
+
     /// Returns the value of a variable.
     pub fn variable(&self, name: &str) -> Option<&OsStr> {
         let ignores_case = System::HOST == System::Windows;

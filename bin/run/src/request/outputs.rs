@@ -20,6 +20,8 @@ pub struct Outputs {
     pub opens_html: bool,
     /// Whether expected files are updated from what their tests print.
     pub updates_expected: bool,
+    /// Whether the run fails although its results were accepted, as in V8's runner.
+    pub keeps_exit_code: bool,
     /// The step of GitHub Actions that gets annotations and a summary.
     pub github: Option<GithubStep>,
     /// Whether the history gets the results.
@@ -48,10 +50,14 @@ option_group! {
         #[arg(long)]
         pub no_quiet: bool [clears "quiet"],
 
-        /// Which tests' whole output to show. Without this option, at most ten failures are shown, each with the part of
-        /// its output that adds something.
+        /// Which tests' whole output to show. Without this option, a terminal shows up to ten failures and a log up to 100,
+        /// each with the relevant part of its output.
         #[arg(long, value_name = "failed|all|passed|none")]
         pub show_output: Option<ShowOutput>,
+
+        /// Show known failures too, and rank their causes. This does not change the exit code.
+        #[arg(long)]
+        pub show_known: bool,
 
         /// When to colour output [default: auto].
         #[arg(long, value_name = "auto|always|never")]

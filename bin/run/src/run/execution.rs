@@ -114,7 +114,8 @@ impl Execution<'_> {
         };
 
         let finished = reporters.finish(end).await;
-        let is_history_sound = self.plan.for_run.history.take().is_none_or(History::close);
+        let history = self.plan.for_run.history.take();
+        let is_history_sound = history.is_none_or(|history| history.close(&finished.end));
         executors.network.close().await;
         // The history and the record share a directory and a disk, so one message is enough.
         if is_history_sound && let Some(why) = &finished.why_unrecorded {
@@ -227,7 +228,9 @@ impl Execution<'_> {
                 cap => cap.unwrap_or(ExecSettings::DEFAULT_OUTPUT_CAP),
             },
             // The expected file of a test that should fail may be out of date.
-            keep_passing_output: shown.shows.passed || outputs.updates_expected,
+            keep_passing_output: shown.shows.passed
+                || shown.shows.known
+                || outputs.updates_expected,
             memory: outputs.reports.json_report.is_some(),
             writes_expected: outputs.updates_expected,
             max_heavy: max_heavy.try_into().unwrap_or(u16::MAX),

@@ -1,6 +1,7 @@
 //! The reporters of a run whose tests are known.
 
 use std::cell::RefCell;
+use std::collections::HashSet;
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use super::versions::versions;
 use crate::helper_commands;
 use crate::history::{self, History};
 use crate::outputs::{
-    Recording, Reporters, Stage, proposed_features, report_files, run_info, shown,
+    Recording, Reporters, Stage, is_brief, proposed_features, report_files, run_info, shown,
 };
 use crate::plan::Plan;
 use crate::request::{ConsoleOutput, Outputs, Request};
@@ -67,7 +68,8 @@ pub(super) fn report_context(
         ..
     } = request;
     let writes_list = request.outputs.reports.write_expectations.is_some();
-    let (shows, reported) = shown(console, plan.products.repeats(), writes_list);
+    let (mut shows, reported) = shown(console, plan.products.repeats(), writes_list);
+    shows.known |= is_brief(console) && !writes_list && names_one_file(plan);
     // People read this command, so it has the short form where that works: `shell` may be the name of a suite.
     let shell = if has_suite(&left_out::test_root(subject), "shell") {
         helper_commands::SHELL
@@ -103,12 +105,24 @@ pub(super) fn report_context(
         again_env: request.deciding_variables(),
         updates_expected: request.outputs.updates_expected,
         test_command: request.test_command(&[]),
+        update_command: request.update_command().unwrap_or_default(),
+        // New lists would soon displace the one that the user is working on.
+        cause_lists: match selection.test_list {
+            None => environment.cause_lists(),
+            Some(_) => None,
+        },
         selection: selection.describe(&plan.selectors, &request.invocation),
         shard: selection.shard.map_or((0, 1), Shard::id_and_count),
         framework: request.invocation.v8.framework.as_str(),
         project,
         versions: versions(request, plan),
     }
+}
+
+/// Whether the user has asked for a single test file, and so wants to see it fail even if that is expected.
+fn names_one_file(plan: &Plan) -> bool {
+    let names = plan.products.trees().flat_map(Tree::selected_names);
+    plan.selectors.len() == 1 && HashSet::<String>::from_iter(names).len() == 1
 }
 
 /// What the reporters of a run are made from.

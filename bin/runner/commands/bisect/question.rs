@@ -254,7 +254,7 @@ mod tests {
             reason: String::new(),
             symptoms: Symptoms {
                 is_crash: true,
-                frames: function.into_iter().map(String::from).collect(),
+                frames: Vec::from_iter(function.map(|name| Some(name.into()))),
                 ..Symptoms::default()
             },
         }))

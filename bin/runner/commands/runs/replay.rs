@@ -43,6 +43,12 @@ pub struct ReplayArgs {
     /// Which tests' output to show. Output of passing tests is recorded only if the run showed it [default: failed].
     #[arg(long, value_name = "failed|all|passed|none", help_heading = heading::OUTPUT)]
     show_output: Option<ShowOutput>,
+    /// Show known failures too, and rank their causes.
+    #[arg(long, help_heading = heading::OUTPUT)]
+    show_known: bool,
+    /// Print only failures and the summary.
+    #[arg(short, long, help_heading = heading::OUTPUT)]
+    quiet: bool,
     /// When to colour output [default: auto].
     #[arg(long, value_name = "auto|always|never", help_heading = heading::OUTPUT)]
     color: Option<Color>,
@@ -87,11 +93,15 @@ pub fn replay(place: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandErr
     }
     let repeats = repeats(reader.header().rounds);
     let (shows, reported) = shown(&args.console(), repeats, args.write_expectations.is_some());
-    let context = Context {
+    let mut context = Context {
         shows,
         reported,
         ..Context::from_record(&reader)
     };
+    // A merged run of several configurations has no command that could use the lists.
+    if !context.test_command.is_empty() {
+        context.cause_lists = place.environment.cause_lists();
+    }
     let outputs = args.outputs(&context, place.environment);
     let reporters = reporters(
         &outputs,
@@ -128,6 +138,9 @@ pub fn replay(place: &Records, args: &ReplayArgs) -> Result<ExitCode, CommandErr
     if let Some(EventKind::RunFinished(end)) = last.map(|event| event.kind) {
         let known = end.omissions.len();
         let finished = actix_rt::System::new().block_on(reporters.finish(*end));
+        if finished.end.is_accepted && args.write_expectations.is_some() {
+            code = finished.end.conclusion().exit_code;
+        }
         for lost in &finished.end.omissions[known..] {
             code = code.max(lost.exit_code);
         }
@@ -151,12 +164,17 @@ fn reporters<'a>(
     reporters.add_progress(repeats, KnownResults::default());
     let recorded = reader.cases();
     let labels = Box::new(move |test| recorded.labels(test));
-    if let Some(scorer) = Scorer::from_record(reader.info(), labels) {
+    let matrix = Matrix::new(&reader.info().matrix);
+    if matrix.is_some() {
+        if !outputs.reports.conformance.is_empty() {
+            return Err(CommandError::ScoreOfMatrix);
+        }
+    } else if let Some(scorer) = Scorer::from_record(reader.info(), labels) {
         reporters.add_conformance(scorer);
     } else if !outputs.reports.conformance.is_empty() {
         return Err(PlanError::NoConformance.into());
     }
-    if let Some(matrix) = Matrix::new(&reader.info().matrix) {
+    if let Some(matrix) = matrix {
         reporters.add_matrix(matrix);
     }
     reporters.add_summary(reader.info().rerun.clone().map(Into::into));
@@ -200,7 +218,9 @@ impl ReplayArgs {
     }
 
     fn console(&self) -> ConsoleOutput {
-        let default = if self.follow {
+        let default = if self.quiet {
+            Some(ProgressStyle::None)
+        } else if self.follow {
             None
         } else {
             Some(ProgressStyle::Plain)
@@ -208,6 +228,8 @@ impl ReplayArgs {
         ConsoleOutput {
             progress: self.progress.or(default),
             show_output: self.show_output,
+            show_known: self.show_known,
+            quiet: self.quiet,
             color: self.color,
             explain: self.explain,
             time: self.time,

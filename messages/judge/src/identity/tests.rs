@@ -20,7 +20,7 @@ static MASKS: LazyLock<Masks> = LazyLock::new(|| {
     Masks::new(Path::new("/r"), &engines, Path::new("/scratch"))
 });
 
-fn output(exit: Exit, stderr: &str, stdout: &str) -> Output {
+pub(super) fn output(exit: Exit, stderr: &str, stdout: &str) -> Output {
     Output {
         stderr: Captured::whole(stderr),
         ..Output::for_tests(stdout, exit)
@@ -28,7 +28,7 @@ fn output(exit: Exit, stderr: &str, stdout: &str) -> Output {
 }
 
 /// Judges an output and explains it, as an executor does.
-fn failure(case: &TestCase, output: Output, expected: &str) -> Failure {
+pub(super) fn failure(case: &TestCase, output: Output, expected: &str) -> Failure {
     let expected = expected.as_bytes();
     let mut judgement = crate::judge(&case.judge, &output, Some(expected));
     let difference = crate::difference(&case.judge, &output, Some(expected), "test/a.out");
@@ -46,6 +46,7 @@ fn failure(case: &TestCase, output: Output, expected: &str) -> Failure {
         output,
         judgement,
         difference,
+        warm_attempt: None,
     };
     identify_run(case, &run, &MASKS)
 }
@@ -186,6 +187,32 @@ fn a_native_assertion_needs_no_stack() {
         "# Fatal error in ../../src/{a|b}.cc, line 5\n# unreachable code\n",
     ];
     assert_likeness(ABORT, Different, &different);
+}
+
+#[test]
+fn a_fatal_error_without_a_place_is_known_only_by_its_named_frames() {
+    let fatal = |frames: &[&str]| {
+        let frames = frames
+            .iter()
+            .map(|name| format!("    d8({name}+0x{{1|2}}) [0x55]\n"));
+        format!(
+            "# Fatal error in , line 0\n# unreachable code\n#\n{}",
+            String::from_iter(frames)
+        )
+    };
+    assert_likeness(
+        ABORT,
+        Same,
+        &[&fatal(&["V8_Fatal()", "Parse(int)", "", "Run(int)"])],
+    );
+    let other_function = fatal(&["V8_Fatal()", "Parse(int)", "", "{Run|Sweep}(int)"]);
+    assert_likeness(ABORT, Different, &[&other_function]);
+    let fewer_symbols = fatal(&["V8_Fatal()", "Parse(int)", "{Run(int)|}"]);
+    assert_likeness(
+        ABORT,
+        Unknown,
+        &[&fatal(&[]), &fatal(&["V8_Fatal()", ""]), &fewer_symbols],
+    );
 }
 
 #[test]

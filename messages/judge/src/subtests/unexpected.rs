@@ -4,7 +4,7 @@ use std::fmt;
 
 use flotilla_messages::subtests::{HARNESS_WORD, MISSING_WORD};
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
-use flotilla_messages::{SubtestStatus, Subtests};
+use flotilla_messages::{SourceLine, SubtestStatus, Subtests, TestCase};
 
 /// An unexpected result, or a listed subtest that is missing. Formats as one line: `"a name" is FAIL: a message`.
 #[derive(Debug)]
@@ -27,6 +27,14 @@ impl UnexpectedSubtest<'_> {
             Some(status) => status.as_str(),
             None => MISSING_WORD,
         }
+    }
+
+    /// Returns where it has failed in the file of its test, if that is known.
+    pub fn place(&self, case: &TestCase) -> Option<SourceLine> {
+        Some(SourceLine {
+            file: case.source_file()?.to_owned(),
+            line: self.line?,
+        })
     }
 
     /// Returns what went wrong, without the name of the subtest.

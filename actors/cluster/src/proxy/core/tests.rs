@@ -279,6 +279,7 @@ fn messages_from_a_peers_judge_are_escaped_and_limited() {
         output,
         judgement,
         difference,
+        warm_attempt: None,
     });
     bench.say(WorkMessage::News(vec![finished(1, judged)]));
     let [(1, LeaseResult::Judged(judged))] = bench.answers()[..] else {

@@ -100,7 +100,7 @@ impl Attempt<'_> {
             let name = &cold.case.name;
             self.distrust_engines(format!("{name} ended as expected only in a warm engine"));
         }
-        cold.run.output.diagnosis_mut().warm_attempt = Some(warm);
+        cold.run.warm_attempt = Some(Box::new(warm));
         result
     }
 
@@ -118,7 +118,7 @@ impl Attempt<'_> {
             && cold.run.output.exit == warm.output.exit
         {
             if warm.judgement.outcome == Outcome::Crash {
-                cold.run.output.diagnosis_mut().warm_attempt = Some(warm);
+                cold.run.warm_attempt = Some(Box::new(warm));
             }
             return result;
         }

@@ -1,24 +1,30 @@
 //! The text of one failure: what failed, why, where, and what to do next. Each of these is said once.
 
+use std::ops::Range;
+
 use annotate_snippets::{AnnotationKind, Group, Level, Renderer, Snippet};
-use flotilla_judge::{UnexpectedSubtest, hunks};
+use flotilla_judge::{UnexpectedSubtest, hunks, is_about_stderr};
 use flotilla_messages::confinement::{PEERS_CONFINE, denial};
 use flotilla_messages::judge::COMMENTS_OF;
 use flotilla_messages::name::typed;
 use flotilla_messages::untrusted::{LONG, untrusted_lines, untrusted_text, with_bytes_shown};
-use flotilla_messages::{Judge, Outcome, Reason, SourceExcerpt, SourceLine, TestName, TestReport};
+use flotilla_messages::{
+    Exit, Judge, Outcome, Reason, SourceExcerpt, SourceLine, TestName, TestReport,
+};
 
 use super::printed::{Printed, relative};
 use crate::results::context::{BlockCount, Context};
 use crate::results::failed_tests::{heading, joined};
 use crate::results::failure::{self, MAX_SUBTESTS, without_uncaught};
-use crate::text::format::{command_line, counted, sentence, shortened};
+use crate::text::format::{clause, command_line, counted, cut, sentence, shortened};
 use crate::text::stream::{Console, Style};
 
 /// The indentation of the lines below a heading.
 const INDENT: &str = "  ";
 /// The indentation of what a test has printed, and of frames.
 const QUOTED: &str = "    ";
+/// What stands for a tab in a line of source.
+const TAB: &str = "    ";
 /// The number of lines of source before and after the failing one.
 const SOURCE_CONTEXT: usize = 2;
 /// The most lines of a message, of a stream, and of a difference.
@@ -42,11 +48,17 @@ pub(super) struct Block {
 }
 
 /// Returns the word that heads the block of an attempt at the test of `report`.
-pub(super) fn verdict(report: &TestReport, attempt: &TestReport) -> &'static str {
+pub(super) fn verdict(
+    report: &TestReport,
+    attempt: &TestReport,
+    context: &Context,
+) -> &'static str {
     if report.refuted.as_deref() == Some(attempt) {
         "DIFFERS"
     } else if report.flaky() {
         "FLAKY"
+    } else if context.updates_expected && !attempt.as_expected && only_differs_from_file(attempt) {
+        "CHANGED"
     } else {
         attempt.verdict().as_str()
     }
@@ -92,7 +104,7 @@ impl Block {
             .as_ref()
             .map(|case| context.failed_command(case));
         Self {
-            verdict: verdict(report, attempt),
+            verdict: verdict(report, attempt, context),
             attempt: attempt.clone(),
             names: vec![attempt.name.clone()],
             outputs_differ: false,
@@ -171,11 +183,7 @@ impl Block {
         let attempt = &self.attempt;
         let Reason { place, message } = self.reason();
         let Some(output) = &attempt.output else {
-            lines.add_lines(
-                INDENT,
-                Style::Message,
-                relative(&message, &context.root).lines(),
-            );
+            lines.add_message(&relative(&message, &context.root));
             return lines;
         };
         let source = output
@@ -183,6 +191,7 @@ impl Block {
             .as_ref()
             .and_then(|found| found.source.as_ref());
         let mut printed = Printed::new(output, &context.root);
+        let column = place.as_ref().and_then(|place| printed.column(place));
         let message =
             printed.take_message(without_uncaught(&message), place.as_ref(), source.is_some());
         let difference = attempt
@@ -196,17 +205,21 @@ impl Block {
             None => attempt.outcome == Outcome::Fail && !subtests.is_empty(),
         };
         if !is_repeated {
-            lines.add_lines(INDENT, Style::Message, message.lines());
+            lines.add_message(&message);
         }
         let shows_all = context.shows.blocks == BlockCount::All && context.shows.failed;
         let (first, others) = subtests.split_at(subtests.len().min(1));
         lines.add_subtests(first, 1);
         let is_in_expected =
             |place: &SourceLine| difference.map(expected_file) == Some(&place.file);
-        if let Some(place) = place.filter(|place| !is_in_expected(place))
+        let (expected_place, place) = match place {
+            Some(place) if is_in_expected(&place) => (Some(place), None),
+            place => (None, place),
+        };
+        if let Some(place) = place
             && (source.is_some() || !printed.has_frames())
         {
-            lines.add_source(&place, source);
+            lines.add_source(&place, column, source);
         }
         if source.is_some() && !others.is_empty() {
             lines.add_gap();
@@ -220,7 +233,7 @@ impl Block {
             },
         );
         if let Some(difference) = difference {
-            lines.add_difference(difference);
+            lines.add_difference(difference, expected_place.map(|place| place.line));
             let judge = attempt.case.as_ref().map(|case| &case.judge);
             printed.drop_compared(
                 is_about_stderr(difference),
@@ -270,7 +283,8 @@ impl Block {
     fn next_step(&self, context: &Context) -> Option<(&'static str, String)> {
         let attempt = &self.attempt;
         let case = attempt.case.as_ref()?;
-        if attempt.output.is_none() || context.test_command.is_empty() {
+        let is_signalled = matches!(attempt.output.as_ref()?.exit, Exit::Signal(_));
+        if context.test_command.is_empty() {
             return None;
         }
         let (label, options) = match attempt.outcome {
@@ -278,14 +292,11 @@ impl Block {
             Outcome::Fail if attempt.difference.is_some() && context.updates_expected => {
                 return None;
             }
-            Outcome::Fail
-                if attempt.difference.as_deref().is_some_and(is_from_file)
-                    && is_about_lines(&self.reason().message) =>
-            {
+            _ if !attempt.as_expected && only_differs_from_file(attempt) => {
                 ("To accept it:", &["--update"][..])
             }
-            // The sandbox has no debugger.
-            Outcome::Crash | Outcome::Timeout if !context.is_sandboxed => {
+            // The sandbox has no debugger. V8's runner counts an abort as an ordinary failure.
+            outcome if !context.is_sandboxed && (outcome != Outcome::Fail || is_signalled) => {
                 ("Debug:", &["--debugger", "gdb --args"][..])
             }
             _ => ("Debug:", &["--no-capture"][..]),
@@ -316,7 +327,7 @@ fn notes(attempt: &TestReport) -> Vec<String> {
         let outcomes = failure::names(&expectation.outcomes);
         let rule = expectation.reason.as_deref().unwrap_or_default();
         // A test that cannot be judged counts against the run even if it is expected to fail.
-        let note = if expectation.allows(attempt.outcome) {
+        let note = if expectation.allows(attempt.outcome) && !attempt.as_expected {
             format!("Expected {outcomes}, but for another reason. {rule}")
         } else if rule.contains(&outcomes) {
             rule.to_owned()
@@ -341,6 +352,15 @@ fn notes(attempt: &TestReport) -> Vec<String> {
         }
     }
     notes
+}
+
+/// Whether a test has failed only because its output is not that of its expected file, which `--update` can write.
+fn only_differs_from_file(attempt: &TestReport) -> bool {
+    attempt.outcome == Outcome::Fail
+        && attempt.difference.as_deref().is_some_and(is_from_file)
+        && attempt
+            .reason()
+            .is_some_and(|reason| is_about_lines(&reason.message))
 }
 
 /// Whether a message only says at which line the output leaves its expected file.
@@ -373,13 +393,6 @@ fn is_from_file(difference: &str) -> bool {
     !expected_file(difference).starts_with(COMMENTS_OF)
 }
 
-fn is_about_stderr(difference: &str) -> bool {
-    difference
-        .lines()
-        .nth(2)
-        .is_some_and(|side| side.contains("stderr"))
-}
-
 /// The lines below the heading of a block.
 struct Lines<'a> {
     console: &'a Console,
@@ -403,12 +416,17 @@ impl Lines<'_> {
     }
 
     /// Adds the first and the last of some lines that a test has chosen, and says how many are left out.
-    fn add_lines<'l>(&mut self, indent: &str, style: Style, lines: impl Iterator<Item = &'l str>) {
+    fn add_lines<'l>(
+        &mut self,
+        indent: &str,
+        lines: impl Iterator<Item = &'l str>,
+        style: impl Fn(&str) -> Style,
+    ) {
         let lines = Vec::from_iter(lines);
         let left_out = MAX_LINES / 2..lines.len().saturating_sub(MAX_LINES / 2);
         for (index, line) in lines.iter().enumerate() {
             if left_out.len() < 2 || !left_out.contains(&index) {
-                self.add(indent, style, &shortened(line, MAX_COLUMNS));
+                self.add(indent, style(line), &shortened(line, MAX_COLUMNS));
             } else if index == left_out.start {
                 let note = format!(
                     "... {} lines; --show-output=failed shows more",
@@ -417,6 +435,15 @@ impl Lines<'_> {
                 self.add(indent, Style::Faint, &note);
             }
         }
+    }
+
+    /// Adds a message. Only its first line stands out, and further ones that belong to a diff.
+    fn add_message(&mut self, message: &str) {
+        let mut lines = message.lines();
+        if let Some(first) = lines.next() {
+            self.add(INDENT, Style::Message, &shortened(first, MAX_COLUMNS));
+        }
+        self.add_lines(INDENT, lines, style_in_diff);
     }
 
     /// Adds a row for each of the first subtests, with its message below.
@@ -430,8 +457,8 @@ impl Lines<'_> {
             );
             self.add_lines(
                 QUOTED,
-                Style::Plain,
                 untrusted_lines(subtest.message, LONG).lines(),
+                |_| Style::Plain,
             );
         }
         if let more @ 1.. = subtests.len().saturating_sub(limit) {
@@ -446,13 +473,18 @@ impl Lines<'_> {
         if !lines.is_empty() {
             self.add_gap();
             self.add(INDENT, Style::Faint, title);
-            self.add_lines(QUOTED, Style::Plain, lines.iter().map(String::as_str));
+            self.add_lines(QUOTED, lines.iter().map(String::as_str), |_| Style::Plain);
         }
     }
 
     /// Adds `FILE:LINE`, and the lines around it if they are known.
-    fn add_source(&mut self, place: &SourceLine, source: Option<&SourceExcerpt>) {
-        let excerpt = source.and_then(|source| excerpt(source, place.line, self.console));
+    fn add_source(
+        &mut self,
+        place: &SourceLine,
+        column: Option<usize>,
+        source: Option<&SourceExcerpt>,
+    ) {
+        let excerpt = source.and_then(|source| excerpt(source, place.line, column, self.console));
         if excerpt.is_some() {
             self.add_gap();
         }
@@ -461,16 +493,18 @@ impl Lines<'_> {
             .push_str(&textwrap::indent(&excerpt.unwrap_or_default(), INDENT));
     }
 
-    /// Adds the start of a unified difference. Long runs of like lines are cut, so that both sides are in it.
-    fn add_difference(&mut self, difference: &str) {
+    /// Adds the start of a unified difference. Long runs of like lines are cut, so that both sides are in it. `line` is the first
+    /// one that differs in the expected file.
+    fn add_difference(&mut self, difference: &str, line: Option<usize>) {
         let stream = if is_about_stderr(difference) {
             "stderr"
         } else {
             "the output"
         };
         let title = format!(
-            "{stream} (+) differs from {} (-)",
-            expected_file(difference)
+            "{stream} (+) differs from {}{} (-)",
+            expected_file(difference),
+            clause(":", line, "")
         );
         let style = if self.text.is_empty() {
             Style::Message
@@ -480,18 +514,21 @@ impl Lines<'_> {
         self.add_gap();
         self.add(INDENT, style, &title);
 
-        let lines = Vec::from_iter(hunks(difference));
+        // The numbers of a hunk count only the lines that were compared, so they are not those of the file.
+        let without_numbers = |line| {
+            if str::starts_with(line, "@@") {
+                "..."
+            } else {
+                line
+            }
+        };
+        let lines = Vec::from_iter(hunks(difference).skip(1).map(without_numbers));
         let mut shown = 0;
         for run in lines.chunk_by(|one, next| one.get(..1) == next.get(..1)) {
             if shown >= MAX_LINES {
                 break;
             }
-            let style = match run[0].get(..1) {
-                Some("-") => Style::Bad,
-                Some("+") => Style::Good,
-                Some("@") => Style::Faint,
-                _ => Style::Plain,
-            };
+            let style = style_in_diff(run[0]);
             for line in run.iter().take(MAX_LINES / 2) {
                 self.add(QUOTED, style, &shortened(line, MAX_COLUMNS));
                 shown += 1;
@@ -507,27 +544,59 @@ impl Lines<'_> {
     }
 }
 
+fn style_in_diff(line: &str) -> Style {
+    match line.get(..1) {
+        Some("-") => Style::Bad,
+        Some("+") => Style::Good,
+        _ => Style::Plain,
+    }
+}
+
+/// Returns the bytes to mark in a line: the word at `column`, which counts from 1, or else all the code. `original` is the line
+/// before it was laid out as `shown`.
+fn marked(original: &str, shown: &str, column: Option<usize>) -> Range<usize> {
+    let code = shown.len() - shown.trim_start().len()..shown.len();
+    let before = String::from_iter(original.chars().take(column.unwrap_or(1).saturating_sub(1)));
+    let Some(rest) = shown.strip_prefix(&before.replace('\t', TAB)) else {
+        return code;
+    };
+    let start = shown.len() - rest.len();
+    let is_in_word = |char: char| char.is_alphanumeric() || matches!(char, '_' | '$');
+    match rest.chars().next() {
+        Some(first) if start > code.start && first != '…' => {
+            let word = rest.len() - rest.trim_start_matches(is_in_word).len();
+            start..start + word.max(first.len_utf8())
+        }
+        _ => code,
+    }
+}
+
 /// Draws a line of source with its neighbours. `None` if the excerpt lacks that line.
-fn excerpt(source: &SourceExcerpt, line: usize, console: &Console) -> Option<String> {
+fn excerpt(
+    source: &SourceExcerpt,
+    line: usize,
+    column: Option<usize>,
+    console: &Console,
+) -> Option<String> {
     let width = console.columns().unwrap_or(MAX_COLUMNS);
     // The library cuts no line within the part that is marked.
     let gutter = format!("{INDENT}{} | ", line.saturating_add(SOURCE_CONTEXT)).len();
     let mut lines = Vec::new();
     for line in source.text.split('\n') {
-        let line = line.replace('\t', "    ");
-        lines.push(shortened(&line, width.saturating_sub(gutter)).into_owned());
+        let line = line.replace('\t', TAB);
+        lines.push(cut(&line, width.saturating_sub(gutter)).into_owned());
     }
     let index = line.checked_sub(source.first_line)?;
     let failing = lines.get(index)?;
     let first = index.saturating_sub(SOURCE_CONTEXT);
     let text = lines[first..lines.len().min(index + SOURCE_CONTEXT + 1)].join("\n");
     let start: usize = lines[first..index].iter().map(|line| line.len() + 1).sum();
-    let code = start + failing.len() - failing.trim_start().len()..start + failing.len();
+    let code = marked(source.text.split('\n').nth(index)?, failing, column);
 
     let snippet = Snippet::source(text.as_str())
         .line_start(source.first_line + first)
         .fold(false)
-        .annotation(AnnotationKind::Primary.span(code));
+        .annotation(AnnotationKind::Primary.span(start + code.start..start + code.end));
     let renderer = if console.color() {
         Renderer::styled()
     } else {

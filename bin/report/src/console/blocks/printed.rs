@@ -23,12 +23,14 @@ const MESSAGE_MARK: &str = "(the message above)";
 
 /// The lines with which shells frame an error, and the frames of harnesses and loaders.
 static FRAMING: LazyLock<Regex> = LazyLock::new(|| {
-    let shells = r"^(?:Thrown:|Stack:.*|Node\.js v.*|Bun v.*|Test262:Uncaught:.*)$";
+    let shells = r"^(?:Thrown:|Stack:.*|Node\.js v.*|Bun v.*|Test262:Uncaught:.*|\w*Error)$";
+    let fatal =
+        r"^(?:#\s*|# Fatal error in , line 0|#FailureMessage Object: \S*|==== C stack trace =*)$";
     let loaders =
         r"node:(?:internal/(?:modules|main|process|vm)|vm|module)|\(ext:|\((?:unknown|native)\)";
     let harnesses = r"harness[/:]|mjsunit\.js|\(generated file\)";
     constant_regex(&format!(
-        r"{shells}|^\s*(?:at |\S*@).*(?:{loaders}|{harnesses})"
+        r"{shells}|{fatal}|^\s*(?:at |\S*@).*(?:{loaders}|{harnesses})"
     ))
 });
 /// A line of source that a shell quotes above a `^`, perhaps below its place.
@@ -39,6 +41,9 @@ static QUOTED_SOURCE: LazyLock<Regex> =
 static AFTERMATH: LazyLock<Regex> = LazyLock::new(|| {
     constant_regex(r"(?s) \{\n +generatedMessage: .*?\n\}|={20,}\n|\nSUMMARY: \w+Sanitizer.*")
 });
+/// What V8 prints that a debugger's stack says better: its own stack, and its answer to the signal that ends a hang.
+static SUPERSEDED: LazyLock<Regex> =
+    LazyLock::new(|| constant_regex(r"(?s)(?:==== C stack trace|# d8: Received SIGTERM).*"));
 /// The name of a file that was put together for a test.
 static SCRATCH_NAME: LazyLock<Regex> = LazyLock::new(|| {
     constant_regex(r"(?:file://)?(?:\$TMPDIR[/\\])?\.flotilla-compiled(?:\.harness)?\.js(?::\d+)*")
@@ -72,6 +77,17 @@ impl<'a> Printed<'a> {
         }
     }
 
+    /// Returns the column that the engine reports with a place, if it does.
+    pub(super) fn column(&self, place: &SourceLine) -> Option<usize> {
+        // The harness of mjsunit puts a space between a file and its line.
+        let pattern = format!(r"{}[: ]{}:(\d+)", regex::escape(&place.file), place.line);
+        let pattern = Regex::new(&pattern).ok()?;
+        let found = pattern
+            .captures(&self.stderr)
+            .or_else(|| pattern.captures(&self.stdout))?;
+        found[1].parse().ok()
+    }
+
     /// Returns a message with the line breaks that it has in the output, and removes its report there. `has_source` says
     /// whether the line at `place` is shown.
     pub(super) fn take_message(
@@ -82,6 +98,9 @@ impl<'a> Printed<'a> {
     ) -> String {
         let message = relative(message, self.root);
         let mut shown = None;
+        if self.stacks.lines().any(is_frame) {
+            self.stderr = SUPERSEDED.replace(&self.stderr, "").into_owned();
+        }
         for stream in [&mut self.stderr, &mut self.stdout] {
             *stream = AFTERMATH.replace_all(stream, "").into_owned();
             if let Some(pattern) = report_pattern(&message) {

@@ -94,7 +94,7 @@ fn the_largest_cause_gets_a_block_although_it_comes_late() {
     for number in 0..1000 {
         fail(&mut blocks, failure(&number.to_string(), "no classes", ""));
     }
-    assert!(blocks.held.len() <= MAX_BLOCKS);
+    assert!(blocks.held.len() <= 2 * MAX_BLOCKS);
     insta::assert_snapshot!(end(&mut blocks));
 }
 

@@ -102,6 +102,8 @@ forms! {
         again_env: BTreeMap<String, String>,
         /// The shortest command that runs a test again in `cwd`, before its name.
         test_command: String,
+        /// The command that runs the same tests and updates the list of known failures, if the run has one.
+        update_command: String,
         /// How to run the failed tests again.
         rerun: Option<RerunForm>,
         /// The directory of `--keep-compiled`.
@@ -390,6 +392,8 @@ forms! {
         reason: Option<String>,
         /// Whether it fails if the total timeout cuts tests off.
         timeout_fails: bool,
+        /// Whether `--write-expectations` or `--update` has recorded every unexpected result.
+        accepted: bool,
         /// The tests that no machine could finish.
         infrastructure_errors: Vec<InfraErrorForm>,
         /// The peers from which verdicts came.
@@ -445,6 +449,7 @@ impl EndForm {
             cause,
             peers,
             omissions,
+            is_accepted,
             not_run: _,
             flaky: _,
         } = end;
@@ -465,6 +470,7 @@ impl EndForm {
             stopped: summary.stopped.map(Into::into),
             reason: cause,
             timeout_fails: summary.timeout_fails,
+            accepted: is_accepted,
             infrastructure_errors: infra_errors.into_iter().map(error).collect(),
             peers: used_peers(&peers),
             omissions: omissions.into_iter().map(omission).collect(),
@@ -490,7 +496,7 @@ impl EndForm {
 
     fn concluded(&self, counts: Counts) -> Conclusion {
         Conclusion::new(
-            &self.summary(counts),
+            &self.summary(counts).accepting(self.accepted),
             self.reason.as_deref(),
             &each(self.omissions.clone()),
         )

@@ -534,8 +534,7 @@ impl From<Output> for ProcessForm {
             source,
             stacks,
             baseline,
-            // These have become an earlier attempt and a notice.
-            warm_attempt: _,
+            // This has become a notice.
             warm_doubt: _,
         } = diagnosis.map(|boxed| *boxed).unwrap_or_default();
         let (exit_code, signal) = match exit {

@@ -1,0 +1,147 @@
+//! `--show-known`: the known failures of a run, as blocks and ranked by their causes.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use flotilla_judge::unexpected_subtests;
+use flotilla_messages::hash::hash;
+use flotilla_messages::name::{quote, typed};
+use flotilla_messages::{Event, EventKind, Outcome, Reason, Reporter, Subtests, TestReport};
+
+use super::blocks::Blocks;
+use crate::results::compiled::remove_old;
+use crate::results::context::Context;
+use crate::results::failed_tests::FailedTests;
+use crate::text::format::command_line;
+use crate::text::stream::Console;
+
+/// A reporter that prints the known failures when the run has ended.
+pub struct KnownFailures {
+    console: Console,
+    context: Context,
+    blocks: Blocks,
+    failed: FailedTests,
+}
+
+impl KnownFailures {
+    /// Creates a reporter that writes to `console`.
+    pub fn new(console: Console, context: Context) -> Self {
+        Self {
+            console,
+            blocks: Blocks::new(context.clone(), Box::new(|_| None)),
+            context,
+            failed: FailedTests::default(),
+        }
+    }
+
+    fn end(&mut self) {
+        let blocks = self.blocks.end(&self.console);
+        self.console.write(blocks.as_bytes());
+        if self.failed.count_files() < 2 {
+            return;
+        }
+        let mut lines = self.failed.causes("known failure", &self.console);
+        lines.push(String::new());
+        lines.extend(self.next_steps());
+        self.console.line(&lines.join("\n"));
+    }
+
+    /// Writes the tests of each cause to a list, and returns the lines that tell how to use those.
+    fn next_steps(&self) -> Vec<String> {
+        let causes = self.failed.files_by_cause();
+        let (Some(place), false) = (&self.context.cause_lists, causes.is_empty()) else {
+            return Vec::new();
+        };
+        let list = match write_lists(place, &causes) {
+            Ok(dir) => command_line([dir.join("1.txt")]),
+            Err(error) => {
+                notice!(
+                    "runner: warning: cannot list the tests of each cause in {}: {error}",
+                    place.display()
+                );
+                return Vec::new();
+            }
+        };
+        let command = &self.context.test_command;
+        let mut lines = vec![format!(
+            "Work on the first cause: {command} --watch --show-known --test-list {list}"
+        )];
+        if causes.len() > 1 {
+            lines.push("For the next one, replace 1.txt with 2.txt, and so on.".into());
+        }
+        lines
+    }
+}
+
+impl Reporter for KnownFailures {
+    fn event(&mut self, event: &Event) {
+        match &event.kind {
+            EventKind::Finished(report) => {
+                if let Some(failure) = known_failure(report) {
+                    let text = self
+                        .blocks
+                        .add(&failure, &failure, event.elapsed, &self.console);
+                    self.console.write(text.as_bytes());
+                    self.failed.add(&failure);
+                }
+            }
+            EventKind::RunFinished(_) => self.end(),
+            _ => {}
+        }
+    }
+}
+
+/// Returns the report of a test that has failed as expected. A file with subtests passes if its failures are known, so its
+/// report is turned into that of a failure.
+fn known_failure(report: &TestReport) -> Option<TestReport> {
+    if !report.as_expected || report.flaky() {
+        return None;
+    }
+    let subtests = report.subtests().and_then(Subtests::with_known_failures);
+    if !report.verdict().is_failure() && subtests.is_none() {
+        return None;
+    }
+    let mut failure = report.clone();
+    if let Some(subtests) = subtests {
+        if report.outcome == Outcome::Pass {
+            let unexpected = unexpected_subtests(&subtests);
+            let first = unexpected.first()?;
+            let reason = Reason {
+                place: first.place(report.case.as_ref()?),
+                message: first.to_string(),
+            };
+            failure.outcome = Outcome::Fail;
+            failure.why = Some(reason.to_string());
+        }
+        failure.output.as_mut()?.subtests = Some(Box::new(subtests));
+    }
+    Some(failure)
+}
+
+/// Writes the files `1.txt`, `2.txt` and so on for `--test-list`, and returns their directory. That is named after their content,
+/// so a later run never changes a list that somebody is working on.
+fn write_lists(place: &Path, causes: &[Vec<String>]) -> io::Result<PathBuf> {
+    let mut texts = Vec::new();
+    for files in causes {
+        let lines = files.iter().map(|file| list_line(file) + "\n");
+        texts.push(String::from_iter(lines));
+    }
+    flotilla_os::create_dirs(place)?;
+    remove_old(place);
+    let dir = place.join(format!("{:08x}", hash(&texts.join("\n")) as u32));
+    flotilla_os::create_dirs(&dir)?;
+    let lists = flotilla_os::WriteRoot::open(&dir)?;
+    for (number, text) in (1..).zip(texts) {
+        lists.replace(Path::new(&format!("{number}.txt")), text.as_bytes())?;
+    }
+    Ok(dir)
+}
+
+/// Returns the line of a test list that selects exactly this test. A `#` would begin a comment there.
+fn list_line(name: &str) -> String {
+    if name.contains('#') || name.trim() != name {
+        quote(name).replace('#', r"\u{23}")
+    } else {
+        typed(name).into_owned()
+    }
+}

@@ -1,0 +1,255 @@
+//! Working on known failures: seeing them, selecting those of one cause, and accepting results.
+
+#![cfg(target_os = "linux")]
+
+use std::process::Command;
+
+use support::runs::text;
+use support::terminal::Terminal;
+use support::{Fixture, Ran, json, says};
+
+/// Returns a project whose suite `s` has these scripts for the built-in shell, and an empty list of known failures.
+fn project(tests: &[(&str, &str)]) -> Fixture {
+    let tree = Fixture::empty();
+    tree.file(
+        "runner.toml",
+        "expectations = ['known.txt']\nno-network = true",
+    );
+    tree.file("known.txt", "");
+    tree.file("test/s/suite.toml", "kind = 'files'\nfiles = '*.js'");
+    for (name, source) in tests {
+        tree.file(&format!("test/s/{name}.js"), source);
+    }
+    tree
+}
+
+/// Returns a project with two recorded causes. One has a name and a message that are hard to paste.
+fn recorded() -> Fixture {
+    let lacks_feature = "// A comment.\nthrow new Error('no \"*\" \\x1b[2J feature');";
+    let tree = project(&[
+        ("a", lacks_feature),
+        ("b #1*", lacks_feature),
+        ("b #12", "null.field;"),
+        ("good", ""),
+    ]);
+    let ran = tree.subcommand(&["--write-expectations"]);
+    says(&ran, 0, &["Accepted 3 failures, 0 crashes and 0 timeouts."]);
+    tree
+}
+
+/// Runs the command that follows `label` in an output, without `--watch`.
+fn paste(tree: &Fixture, ran: &Ran, label: &str) -> Ran {
+    let printed = ran.stdout();
+    let (_, rest) = printed.split_once(label).expect(&printed);
+    let command = rest.lines().next().unwrap().replace("--watch", "");
+    let mut shell: Command = tree.in_environment("sh");
+    Ran(shell
+        .args(["-c", &command])
+        .current_dir(tree.root())
+        .output()
+        .unwrap())
+}
+
+#[test]
+fn the_printed_commands_lead_from_the_largest_cause_to_an_updated_list() {
+    let tree = recorded();
+    assert!(!tree.subcommand(&[]).all().contains("XFAIL"));
+    let shown = tree.subcommand(&["--show-known"]);
+    let words = [
+        "XFAIL  s/a",
+        "2 | throw new Error",
+        "3 known failures in 3 files, with 2 causes",
+    ];
+    says(&shown, 0, &words);
+    assert!(!shown.all().contains('\x1b'), "{}", shown.all());
+
+    tree.file("test/s/a.js", "");
+    let watched = paste(&tree, &shown, "Work on the first cause: ");
+    says(
+        &watched,
+        1,
+        &[
+            "2 tests: 1 passed unexpectedly, 1 known failure",
+            "Fixed 1 known failure.",
+        ],
+    );
+    says(
+        &paste(&tree, &watched, "Update the list: "),
+        0,
+        &["would pass"],
+    );
+    says(&tree.subcommand(&[]), 0, &["2 passed, 2 known failures"]);
+}
+
+#[test]
+fn a_replay_ranks_the_causes_with_the_source_of_its_time() {
+    let tree = recorded();
+    tree.subcommand(&[]);
+    tree.file("test/s/a.js", "// Edited.\n// Edited.");
+    let ran = tree.subcommand(&["runs", "replay", "--show-known", "-q"]);
+    says(
+        &ran,
+        0,
+        &[
+            "2 | throw new Error",
+            "with 2 causes",
+            "Work on the first cause",
+        ],
+    );
+    assert!(!ran.all().contains("Edited"), "{}", ran.all());
+}
+
+#[test]
+fn one_named_file_shows_its_known_failure() {
+    let tree = recorded();
+    says(&tree.subcommand(&["s/a"]), 0, &["XFAIL  s/a", "2 | throw"]);
+    assert!(!tree.subcommand(&["s"]).all().contains("XFAIL"));
+}
+
+#[test]
+fn the_list_is_not_offered_for_an_update_beside_new_failures() {
+    let tree = recorded();
+    tree.file("test/s/a.js", "");
+    tree.file("test/s/good.js", "throw 1;");
+    let ran = tree.subcommand(&[]);
+    says(&ran, 1, &["Fixed 1 known failure."]);
+    assert!(!ran.all().contains("--write-expectations"), "{}", ran.all());
+}
+
+#[test]
+fn accepted_results_are_green_everywhere_and_are_not_rerun() {
+    let tree = project(&[("a", "throw 1;"), ("b", "")]);
+    let ran = tree.subcommand(&["--write-expectations", "--json-report=r.json"]);
+    says(&ran, 0, &["1 passed, 1 failed"]);
+    assert_eq!(json(&tree.path("r.json"))["conclusion"]["exit_code"], 0);
+    says(
+        &tree.subcommand(&["runs", "replay"]),
+        0,
+        &["Accepted 1 failure"],
+    );
+
+    tree.file("test/s/b.js", "throw 2;");
+    tree.subcommand(&["s/b"]);
+    says(
+        &tree.subcommand(&["--rerun-failed"]),
+        1,
+        &["1 test: 1 failed"],
+    );
+}
+
+#[test]
+fn an_incomplete_run_is_not_accepted() {
+    let tree = project(&[
+        ("a", "throw 1;"),
+        ("b", "throw 1;"),
+        ("c", "throw 1;"),
+        ("d", "throw 1;"),
+        ("e", "for (;;);"),
+    ]);
+    let ran = tree.subcommand(&[
+        "--write-expectations",
+        "--max-fail=1",
+        "-j1",
+        "--order=listed",
+    ]);
+    says(&ran, 1, &["incomplete"]);
+}
+
+#[test]
+fn only_the_command_line_can_accept_results() {
+    let tree = project(&[("a", "throw 1;")]);
+    let mut command = tree.in_environment(support::runner_path());
+    command.env("FLOTILLA_RUNNER__WRITE_EXPECTATIONS", "known.txt");
+    let ran = Ran(command.current_dir(tree.root()).output().unwrap());
+    assert_ne!(ran.code(), Some(0), "{}", ran.all());
+    for setting in ["write-expectations = 'known.txt'", "update = true"] {
+        tree.file("runner.toml", setting);
+        says(&tree.subcommand(&[]), 2, &["cannot be set in a file"]);
+    }
+    assert_eq!(text(&tree, "known.txt"), "");
+}
+
+#[test]
+fn an_update_passes_unless_something_remains_or_it_has_the_name_of_v8() {
+    let tree = project(&[("a", "print(1);")]);
+    let suite = "kind = 'files'\nfiles = '*.js'\njudge.expected = '{dir}/{name}.out'";
+    tree.file("test/s/suite.toml", suite);
+    says(
+        &tree.subcommand(&["-u"]),
+        0,
+        &["CHANGED  s/a", "Accepted 1 failure"],
+    );
+    tree.file("test/s/a.js", "print(2);");
+    says(
+        &tree.subcommand(&["--regenerate-expected-files"]),
+        1,
+        &["Updated"],
+    );
+    tree.file("test/s/a.js", "print(3); throw 1;");
+    says(
+        &tree.subcommand(&["-u"]),
+        1,
+        &["would still fail in 1 test"],
+    );
+}
+
+#[test]
+fn builds_in_different_directories_have_separate_histories() {
+    let tree = project(&[("a", "")]);
+    tree.program("debug/myjs", "#!/bin/sh\nexit 1\n");
+    tree.program("release/myjs", "#!/bin/sh\n");
+    tree.subcommand(&["--shell=debug/myjs"]);
+    tree.subcommand(&["--shell=release/myjs"]);
+    let ran = tree.subcommand(&["--shell=debug/myjs", "--rerun-failed"]);
+    says(&ran, 1, &["1 failed"]);
+}
+
+#[test]
+fn unrelated_assertions_each_get_a_block_in_a_log_and_a_line_on_a_terminal() {
+    let tree = project(&[]);
+    for number in 0..12 {
+        let source = format!("throw new Error('expected <0> found <v{number}>');");
+        tree.file(&format!("test/s/t{number}.js"), source);
+    }
+    let log = tree.subcommand(&[]).stdout();
+    assert_eq!(log.matches("FAIL  s/t").count(), 12, "{log}");
+    assert!(!log.contains("1 cause"), "{log}");
+
+    let mut terminal = Terminal::new(80);
+    let script = format!("cd {} && exec \"$@\"", tree.root().display());
+    let mut child = terminal.start(&[], &script, &tree.in_environment(support::runner_path()));
+    assert_eq!(terminal.wait(&mut child), Some(1));
+    let screen = terminal.text();
+    assert!(screen.contains("Not all failures are shown"), "{screen}");
+    assert!(
+        (0..12).all(|number| screen.contains(&format!("<v{number}>"))),
+        "{screen}"
+    );
+}
+
+#[test]
+fn a_block_marks_the_column_and_the_wrong_comment() {
+    let tree = project(&[("a", "var o = {};\nvar value = o.missing.field;")]);
+    let ran = tree.subcommand(&[]);
+    assert!(!ran.stdout().contains("| ^^^"), "{}", ran.all());
+    says(&ran, 1, &["2 | var value", " ^"]);
+
+    let suite = "kind = 'files'\nfiles = '*.js'\n[[judge.comment]]\npattern = '// expect: (.*)'\nstdout = '$1'";
+    tree.file("test/s/suite.toml", suite);
+    tree.file(
+        "test/s/a.js",
+        "print(1); // expect: 1\n\nprint(2); // expect: 3",
+    );
+    says(
+        &tree.subcommand(&[]),
+        1,
+        &["test/s/a.js:3", "3 | print(2);"],
+    );
+}
+
+#[test]
+fn common_mistakes_get_advice() {
+    let tree = project(&[("max1", ""), ("min1", "")]);
+    says(&tree.subcommand(&["max", "min"]), 2, &["help: ", "'*max*'"]);
+    says(&tree.subcommand(&["replay"]), 2, &["runner runs replay"]);
+}
