@@ -128,7 +128,11 @@ pub fn contents(dir: &Path) -> BTreeMap<PathBuf, Option<Vec<u8>>> {
 /// Runs a tree in the sandbox.
 fn run_in_sandbox(user: &User, tree: &Fixture, more: &[&str]) -> Ran {
     fs::create_dir_all(tree.path("reports")).unwrap();
-    user.run(tree, &[&OPTIONS[..], &["--sandbox", "-j1"], more].concat())
+    let mut options = OPTIONS.to_vec();
+    if more.contains(&"--update") {
+        options.retain(|option| !option.starts_with("--write-expectations"));
+    }
+    user.run(tree, &[&options[..], &["--sandbox", "-j1"], more].concat())
 }
 
 fn check_trees(kind: u64, make: fn() -> Fixture) {

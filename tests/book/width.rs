@@ -47,6 +47,9 @@ fn overflows(line: &str) -> bool {
     if !is_message && has_command.iter().any(|start| line.contains(start)) {
         return false;
     }
+    if line.contains(" git clone ") {
+        return false;
+    }
     let names = line.split(' ').filter(|word| word.contains(['/', '-']));
     let longest_name = names.map(|word| word.chars().count()).max();
     let width = line.chars().count();

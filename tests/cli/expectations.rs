@@ -528,7 +528,7 @@ fn a_list_keeps_what_it_says_of_the_half_that_did_not_run() {
                 &list,
             ],
         ),
-        1,
+        0,
         &[],
     );
     assert!(

@@ -253,3 +253,24 @@ fn common_mistakes_get_advice() {
     says(&tree.subcommand(&["max", "min"]), 2, &["help: ", "'*max*'"]);
     says(&tree.subcommand(&["replay"]), 2, &["runner runs replay"]);
 }
+
+#[test]
+fn failures_in_a_list_that_runs_do_not_read_are_still_rerun() {
+    let tree = project(&[("a", "throw 1;")]);
+    says(
+        &tree.subcommand(&["--write-expectations=other.txt"]),
+        0,
+        &[],
+    );
+    says(&tree.subcommand(&["--rerun-failed"]), 1, &["1 failed"]);
+}
+
+#[test]
+fn nothing_is_accepted_twice_or_into_a_lost_list() {
+    let tree = project(&[("a", "throw 1;")]);
+    let both = tree.subcommand(&["--update", "--write-expectations"]);
+    says(&both, 2, &["run --update first"]);
+    let lost = tree.subcommand(&["--write-expectations=/dev/full"]);
+    assert_eq!(lost.code(), Some(5), "{}", lost.all());
+    assert!(!lost.all().contains("Accepted"), "{}", lost.all());
+}

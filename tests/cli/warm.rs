@@ -317,9 +317,12 @@ fn verdicts_are_published_warm_only_with_a_new_runtime_for_each_test() {
         "[warm]",
         "[warm]\nnew-runtime = true\ncold = ['own/t1']",
     );
-    for option in ["--conformance=table.md", "--write-expectations=list.txt"] {
+    for (option, code) in [
+        ("--conformance=table.md", 1),
+        ("--write-expectations=list.txt", 0),
+    ] {
         let ran = run_warm(&tree, &[option, "--warm=10", "--warm-check=0"]);
-        says(&ran, 0, &["2 passed, 1 failed; 1 warm"]);
+        says(&ran, code, &["2 passed, 1 failed; 1 warm"]);
     }
 }
 
@@ -512,4 +515,45 @@ fn an_engine_that_does_not_end_well_leaves_its_verdicts_unproved() {
             &[words],
         );
     }
+}
+
+#[test]
+fn a_long_output_hides_no_crash() {
+    for stream in [1, 2] {
+        let crash = format!("yes | head -c 100000 >&{stream}; kill -SEGV $WARM");
+        let tree = with(&[&format!("[ -z $WARM ] || {{ {crash}; }}")]);
+        says(&run_warm(&tree, &["--warm"]), 5, &["SIGSEGV"]);
+    }
+}
+
+#[test]
+fn another_failure_of_the_cold_run_does_not_explain_the_end_of_an_engine() {
+    let tree = with(&[
+        "[ -z $WARM ] || { echo corrupted >&2; kill -USR1 $WARM; exit; }; echo Oops; exit 1",
+    ]);
+    edit_host(
+        &tree,
+        "harness = '''while",
+        "harness = '''trap 'exit 1' USR1; while",
+    );
+    tree.file("known.txt", "test262/own/t0 FAIL\n");
+    let ran = run_warm(&tree, &["--warm", "--expectations=known.txt"]);
+    says(&ran, 5, &["does not explain it", "corrupted"]);
+}
+
+#[test]
+fn an_engine_that_hides_a_known_failure_is_not_trusted() {
+    let tree = with(&["[ $WARM ]"]);
+    tree.file("known.txt", "test262/own/t0 FAIL\n");
+    let ran = run_warm(&tree, &["--warm", "--expectations=known.txt"]);
+    says(&ran, 5, &["passed only in a warm engine"]);
+}
+
+#[test]
+fn a_list_gets_no_outcome_that_only_a_warm_engine_has_had() {
+    let tree = with(&["[ -z $WARM ]"]);
+    edit_host(&tree, "[warm]", "[warm]\nnew-runtime = true");
+    let words = ["--warm", "--flaky=fail", "--write-expectations=known.txt"];
+    says(&run_warm(&tree, &words), 1, &["would still fail in 1 test"]);
+    assert!(!text(&tree, "known.txt").contains("t0"));
 }

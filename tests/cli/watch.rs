@@ -196,23 +196,24 @@ fn each_round_reruns_what_failed_in_the_one_before() {
 
 #[test]
 fn what_the_run_writes_starts_no_run() {
-    let tree = project();
-    tree.file("test/s/a.out", "old\n");
-    tree.file("test/s/b.sh", ": >test/s/scratch; exit 1");
-    tree.file("known.txt", "");
-    let args = [
-        "--update",
-        "--expectations=known.txt",
-        "--write-expectations=known.txt",
-    ];
-    let mut watching = Watching::with(&tree, runner_path(), &args);
-    watching.await_runs(1);
-    assert_eq!(text(&tree, "test/s/a.out"), "one\n");
-    assert_ne!(text(&tree, "known.txt"), "");
-    // A run for any of these files would be named after it, since they come first in the order of paths.
-    tree.file("test/s/helper.inc", "WORD=one;\n");
-    watching.expect_run(2, "test/s/helper.inc has changed.", "2 tests");
-    watching.interrupt();
+    for (option, file) in [
+        ("--update", "test/s/a.out"),
+        ("--write-expectations=known.txt", "known.txt"),
+    ] {
+        let tree = project();
+        tree.file("test/s/a.out", "old\n");
+        tree.file("test/s/b.sh", ": >test/s/scratch; exit 1");
+        tree.file("known.txt", "");
+        let old = text(&tree, file);
+        let args = [option, "--expectations=known.txt"];
+        let mut watching = Watching::with(&tree, runner_path(), &args);
+        watching.await_runs(1);
+        assert_ne!(text(&tree, file), old);
+        // A run for any of these files would be named after it, since they come first in the order of paths.
+        tree.file("test/s/helper.inc", "WORD=one;\n");
+        watching.expect_run(2, "test/s/helper.inc has changed.", "2 tests");
+        watching.interrupt();
+    }
 }
 
 /// Regression: engines were joined by ", " and split again.

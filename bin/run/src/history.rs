@@ -102,8 +102,9 @@ impl History {
     }
 
     /// Waits until the results are written, and prints the writer's messages. Returns false if there are any.
-    pub fn close(self, end: &RunEnd) -> bool {
-        if end.is_accepted {
+    /// With `are_expected_now`, the unexpected results of the run are not rerun as failures.
+    pub fn close(self, are_expected_now: bool) -> bool {
+        if are_expected_now {
             self.writer.accept();
         }
         let notices = self.writer.end(CLOSE_TIMEOUT);
@@ -281,7 +282,7 @@ mod tests {
 
     fn description(engine: &str) -> Description {
         Description {
-            build_dir: Path::new(engine).parent().map(PathBuf::from),
+            build_dir: None,
             arch: "x64".into(),
             mode: "release".into(),
             has_product: true,
@@ -299,18 +300,21 @@ mod tests {
     #[test]
     fn configurations_differ_by_what_changes_tests() {
         let plain = Request::default();
-        let one = configuration(&[description("out/x64/d8")], &plain);
+        let built = |dir: &str| Description {
+            build_dir: Some(dir.into()),
+            ..description(&format!("{dir}/d8"))
+        };
+        let one = configuration(&[built("out/x64")], &plain);
         assert_eq!(one, "x64.release with d8 asan");
-        assert_eq!(one, configuration(&[description("out.gn/d8")], &plain));
+        assert_eq!(one, configuration(&[built("out.gn")], &plain));
         let other_tree = Description {
             has_product: false,
-            build_dir: None,
             ..description("debug/myjs")
         };
         assert_eq!(configuration(&[other_tree], &plain), "debug/myjs asan");
         let more = Description {
             engine: "out/x64/d8, out/x64/cctest".into(),
-            ..description("out/x64/d8")
+            ..built("out/x64")
         };
         assert_eq!(
             one,

@@ -7,6 +7,7 @@ use clap::{ArgMatches, Command, CommandFactory, Parser, ValueEnum};
 use flotilla_history::{HistoryReader, KeptTest, Record};
 use flotilla_messages::name::typed;
 use flotilla_messages::{ExitCode, Outcome};
+use flotilla_report::Console;
 use flotilla_report::format::counted;
 use flotilla_report::printable::printable_json;
 use flotilla_run::plan::{PrintedNames, TreeSetup};
@@ -151,7 +152,7 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
     let text = if json {
         printable_json(&as_json(views[0], &all, limit))
     } else {
-        as_text(&views, &all, limit)
+        Console::monochrome().fitted(4, &as_text(&views, &all, limit))
     };
     print(&text)?;
     Ok(ExitCode::Success)

@@ -156,7 +156,7 @@ pub fn main(matches: &ArgMatches, environment: &Environment) -> Result<ExitCode,
             create(&output, &ShellProbe::host_file(options)?)?;
             let path = output.display();
             print(&format!(
-                "Wrote {path}. To use it: --host {path}, or host = \"{path}\" in runner.toml.\n"
+                "Wrote {path}.\nTo use it: --host {path}, or host = \"{path}\" in runner.toml.\n"
             ))?;
         }
         HostCommand::Check { engine, host, wpt } => {

@@ -303,7 +303,8 @@ impl Project {
             {
                 return;
             }
-            if is_google_test(path) {
+            // This program has the names of GoogleTest's options too, and a project may keep a copy of it.
+            if is_google_test(path) && !is_this_program(path) {
                 let has_namesake = self
                     .gtest
                     .iter()
@@ -485,6 +486,11 @@ fn jsc_expectations(checkout: &Path) -> Option<PathBuf> {
     let parent = checkout.parent()?;
     let mut paths = lists.iter().map(|list| parent.join(list));
     paths.find(|path| path.is_file())
+}
+
+fn is_this_program(path: &Path) -> bool {
+    let own = std::env::current_exe().and_then(std::fs::canonicalize);
+    own.is_ok_and(|own| path.canonicalize().is_ok_and(|path| path == own))
 }
 
 /// Whether a program is named like a shipped host, like its project, or after JavaScript.

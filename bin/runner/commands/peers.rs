@@ -3,6 +3,7 @@
 use clap::{Command, CommandFactory};
 use flotilla_messages::ExitCode;
 use flotilla_options::heading;
+use flotilla_report::Console;
 use flotilla_run::linux::{ExecutorRow, NetworkNeeds, survey};
 use flotilla_run::slots::local_slots;
 use flotilla_run::{Intent, Request, plan};
@@ -64,5 +65,5 @@ fn table(rows: &[ExecutorRow]) -> String {
         let used = if row.is_used { "yes" } else { "no" };
         text += &line(&row.name, row.by, used, &row.details);
     }
-    text
+    Console::monochrome().fitted(4, &text)
 }

@@ -84,6 +84,11 @@ fn conflict(given: &Given<'_>, request: &Request) -> Option<&'static str> {
     if !mode.runs_tests() {
         return None;
     }
+    if outputs.updates_expected && outputs.reports.write_expectations.is_some() {
+        return Some(
+            "--update cannot be used with --write-expectations, which would list the updated tests as failures; run --update first",
+        );
+    }
     let baseline = request.policy.baseline.as_ref()?;
     if request.machines.local_jobs == Some(0) {
         return Some(

@@ -85,7 +85,7 @@ const COMMAND_LINES: [(&str, &str); 35] = [
         "FLOTILLA_RUNNER__CHANGING_INPUTS=allow --watch --fail-fast",
     ),
     ("baseline", "--baseline /old/d8 --baseline-ok"),
-    ("update", "--update --write-expectations /known.txt"),
+    ("update", "--update"),
     ("shuffle", "--shuffle 5"),
     ("list", "--list-format json --order longest"),
     ("debugger", "mjsunit/a --debugger 'gdb --args'"),

@@ -276,6 +276,12 @@ impl Reader<'_> {
             let is_located = names_file || own_line(self.case, after).is_some();
             self.symptoms.is_explained |= is_located;
             self.symptoms.is_crash |= !is_located;
+            // All aborts of one kind, such as those for lack of memory, end in the same functions. Their callers differ.
+            if !is_located {
+                let frames = error_report::frames(text).unwrap_or_default();
+                let names = frames.iter().filter_map(function_name);
+                self.symptoms.hints.extend(names.map(String::from));
+            }
         }
         // Registers and memory follow, which differ in each run, but so may the complaint of a parent process.
         let rest = masked_lines(&text[ending.whole().end()..], self.masks);

@@ -341,7 +341,7 @@ pub enum EngineError {
     /// The tree has its own runner, but no build.
     #[error(
         "there is no build in {}: looked for v8_build_config.json there, in its directory build, and in out/*/ and \
-         out.gn/*/\n    choose a build with --outdir, or run the tests on another engine with --shell (--shell builtin: the \
+         out.gn/*/\n    choose a build with --outdir, or run the tests on another engine\n    with --shell (--shell builtin: the \
          built-in one)",
         .outdir.display()
     )]
@@ -544,7 +544,8 @@ pub enum ProbeError {
     /// The shell has ended well without running the script.
     #[error(
         "it ended with exit code 0, but the lines of the script are not on its standard output{0}\n    \
-         it must run the file that it gets as its argument, and not read its program from standard input"
+         it must run the file that it gets as its argument,\n    \
+         and not read its program from standard input"
     )]
     Silent(String),
     /// The shell aborts after an uncaught exception.

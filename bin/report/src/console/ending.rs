@@ -165,7 +165,8 @@ impl Ending {
         };
         let last = self.console.styled(style, &self.console.wrapped("", &last));
         self.console.line(&last);
-        if end.is_accepted && counts.unexpected + counts.flaky_failures > 0 {
+        let has_added = counts.unexpected + counts.flaky_failures > 0;
+        if end.is_accepted && has_added && conclusion.is_passed() {
             let line = self.console.wrapped("", &accepted_line(counts));
             self.console.line(&self.console.styled(style, &line));
         }
@@ -189,6 +190,10 @@ impl Ending {
         let Some(failed) = &self.failed else {
             return Vec::new();
         };
+        // The list of the updated files has named them all.
+        if end.is_accepted && self.updates_expected {
+            return Vec::new();
+        }
         let mut lines = if failed.are_many() {
             failed.causes("failure", &self.console)
         } else if self.is_brief {

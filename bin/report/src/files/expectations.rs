@@ -133,7 +133,9 @@ impl Expectations {
 
     fn add(&mut self, report: &TestReport) {
         let key = key_of(&report.name);
-        let has_result = report.output.is_some() && !has_lost_subtests(report);
+        // To allow an outcome that only a warm engine has had would mute a test that is sound.
+        let differs_warm = report.fails_as_flaky && report.attempts().any(TestReport::is_warm);
+        let has_result = report.output.is_some() && !has_lost_subtests(report) && !differs_warm;
         if !has_result {
             self.unrun.insert(key.clone());
         }

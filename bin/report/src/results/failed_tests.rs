@@ -9,7 +9,7 @@ use flotilla_suites::TEST262;
 use unicode_width::UnicodeWidthStr;
 
 use crate::results::failure;
-use crate::text::format::{clause, counted, cut, shortened};
+use crate::text::format::{clause, counted, shortened};
 use crate::text::printable::on_one_line;
 use crate::text::stream::{Console, Style};
 
@@ -226,7 +226,8 @@ impl Group<'_> {
 /// Formats the message of a listed test, on one row.
 fn message_line(indent: &str, message: &str, console: &Console) -> Option<String> {
     let line = format!("{indent}{}", on_one_line(message));
-    let line = cut(&line, console.columns().unwrap_or(MAX_MESSAGE_COLUMNS));
+    // The values that were compared are usually at the end.
+    let line = shortened(&line, console.columns().unwrap_or(MAX_MESSAGE_COLUMNS));
     (!message.is_empty()).then(|| console.styled(Style::Faint, &line))
 }
 

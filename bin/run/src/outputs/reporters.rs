@@ -36,6 +36,8 @@ pub struct Reporters<'a> {
     pub files: ReportFiles,
     /// Why some reports were left out.
     pub errors: Vec<ReportError>,
+    /// Whether `--write-expectations` names a list that this run has not read, and that the next one may not read either.
+    pub writes_unread_list: bool,
     relay: Relay,
     recording: Recording,
 }
@@ -54,6 +56,7 @@ impl<'a> Reporters<'a> {
             cases,
             files,
             errors: Vec::new(),
+            writes_unread_list: false,
             relay: Relay::default(),
             recording: Recording::default(),
         }
@@ -290,6 +293,7 @@ impl<'a> Reporters<'a> {
             Some((products, subject)) => known_list(path, subject, products)?,
             None => None,
         };
+        self.writes_unread_list = index.is_none();
         let bytes = self.files.old_content(path)?;
         let is_projects_list = self.outputs.reports.is_projects_list;
         let old = match index {

@@ -113,9 +113,11 @@ impl Execution<'_> {
             }
         };
 
+        let writes_unread_list = reporters.writes_unread_list;
         let finished = reporters.finish(end).await;
+        let are_expected_now = finished.end.is_accepted && !writes_unread_list;
         let history = self.plan.for_run.history.take();
-        let is_history_sound = history.is_none_or(|history| history.close(&finished.end));
+        let is_history_sound = history.is_none_or(|history| history.close(are_expected_now));
         executors.network.close().await;
         // The history and the record share a directory and a disk, so one message is enough.
         if is_history_sound && let Some(why) = &finished.why_unrecorded {

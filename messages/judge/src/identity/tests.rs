@@ -230,6 +230,24 @@ fn a_sanitizers_report_is_known_by_its_frames() {
 }
 
 #[test]
+fn aborts_for_lack_of_memory_differ_by_their_callers() {
+    let report = |caller: &str| {
+        let mut text = "#\n# Fatal JavaScript out of memory: Reached heap limit\n#\n".to_owned();
+        for function in [
+            "FatalProcessOutOfMemory",
+            "CollectGarbage",
+            "Allocate",
+            caller,
+        ] {
+            text += &format!("    /r/d8(v8::internal::{function}()+0x8a) [0x7fa4eceb2]\n");
+        }
+        text
+    };
+    assert_likeness(ABORT, Same, &[&report("NewArray")]);
+    assert_likeness(ABORT, Unknown, &[&report("{NewArray|NewString}")]);
+}
+
+#[test]
 fn crashes_are_the_same_only_by_their_frames() {
     for exit in [SEGV, ABORT, Exit::Code(139)] {
         assert_likeness(exit, Unknown, &["", "starting"]);

@@ -209,7 +209,17 @@ impl Worker {
         let number = engine.tests.wrapping_add(engine.offset);
         let (_, begun) = clock.start(|| engine.ask(number, file))?;
         let age = || clock.now().saturating_duration_since(begun);
-        while parse_answer(whole(&streams[0])?, number)?.is_none() {
+        loop {
+            if streams.iter().any(|stream| stream.whole().is_none()) {
+                // The answer is lost, but a crash must not be: the long output may be its report.
+                return Err(match self.await_end(engine, streams, limits, switch) {
+                    Some(end) if !end.exit.success() => WarmError::Ended(Box::new(end)),
+                    _ => WarmError::Flooded,
+                });
+            }
+            if parse_answer(whole(&streams[0])?, number)?.is_some() {
+                break;
+            }
             let Some(rest) = limits.timeout.checked_sub(age()) else {
                 let [stdout, stderr] = streams.map(Stream::finish);
                 return Err(WarmError::TimedOut(Box::new(Output {
@@ -228,7 +238,9 @@ impl Worker {
             }
             if ready.ended {
                 drain(end, switch, &mut streams, &mut self.buffer);
-                if parse_answer(whole(&streams[0])?, number)?.is_some() {
+                if let Some(stdout) = streams[0].whole()
+                    && parse_answer(stdout, number)?.is_some()
+                {
                     break;
                 }
                 let output = self.await_end(engine, streams, limits, switch);
@@ -239,7 +251,6 @@ impl Worker {
                 });
             }
             read_ready(&mut streams, ready.streams, &mut self.buffer);
-            whole(&streams[1])?;
         }
         let duration = age();
         // Standard error is another pipe, so its last bytes may not have been read yet.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use flotilla_judge::{Judging, shows_cause};
 use flotilla_messages::port::work::JudgedRun;
 use flotilla_messages::warm::{WarmError, describe_end, end_problem};
-use flotilla_messages::{Judge, Outcome, Output, Recipe, TestCase, WarmRun};
+use flotilla_messages::{Judge, Outcome, Output, Reason, Recipe, TestCase, WarmRun};
 use flotilla_os::process::{Launch, Limits, Resident};
 
 use super::Attempt;
@@ -45,6 +45,12 @@ fn describe_tests(tests: &[Recipe]) -> String {
             last.join("\n  ")
         ),
     }
+}
+
+/// Returns why a run has failed, without the paths and addresses that differ between two processes.
+fn cause(run: &JudgedRun) -> Option<String> {
+    let why = run.judgement.why.as_deref()?;
+    Some(Reason::parse(why).cause())
 }
 
 /// How a test has ended in a warm engine.
@@ -96,9 +102,12 @@ impl Attempt<'_> {
         if is_same || is_only_slow || (was_expected && is_expected) {
             return result;
         }
+        let name = &cold.case.name;
         if was_expected {
-            let name = &cold.case.name;
             self.distrust_engines(format!("{name} ended as expected only in a warm engine"));
+        } else if warm.judgement.outcome == Outcome::Pass {
+            // The engine hides a known failure, so it may hide new ones.
+            self.distrust_engines(format!("{name} passed only in a warm engine"));
         }
         cold.run.warm_attempt = Some(Box::new(warm));
         result
@@ -116,6 +125,7 @@ impl Attempt<'_> {
         if let LeaseResult::Judged(cold) = &mut result
             && cold.run.judgement.outcome == warm.judgement.outcome
             && cold.run.output.exit == warm.output.exit
+            && cause(&cold.run) == cause(&warm)
         {
             if warm.judgement.outcome == Outcome::Crash {
                 cold.run.warm_attempt = Some(Box::new(warm));

@@ -90,7 +90,7 @@ impl Block {
             let attempts = report.attempts().map(|one| (&one.outcome, &one.place));
             notes.push(format!("Attempts: {}.", joined(attempts)));
         }
-        if attempt.is_warm() && report.flaky() {
+        if attempt.is_warm() && report.flaky() && attempt.outcome != Outcome::Pass {
             notes.push("Failed only in a warm engine. If the test needs its own process, use --always-cold.".into());
         }
         match attempt.comparison() {
