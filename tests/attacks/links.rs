@@ -143,7 +143,7 @@ fn check_trees(kind: u64, make: fn() -> Fixture) {
     let first = number("FLOTILLA_LINK_SEED", 0);
     // Without links, tests run and fail, so that their files are read, kept and shown.
     let ran = run_in_sandbox(&User::new(), &make(), &[]);
-    assert_eq!(ran.code(), Some(1), "{}", ran.all());
+    support::says(&ran, 0, &[" failed"]);
     for seed in (first..first + count).filter(|seed| seed % KINDS == kind) {
         let user = User::new();
         let tree = make();

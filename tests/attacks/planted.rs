@@ -140,7 +140,7 @@ fn a_trees_configuration_writes_nothing_outside_the_root() {
     let absolute = victim.to_str().unwrap();
     // V8's names for the keys are no way around the rule. The error has the usual name.
     for (key, path, named) in [
-        ("html", absolute, "html"),
+        ("junit", absolute, "junit"),
         ("junit", &upwards, "junit"),
         ("json-test-results", "dir/.bashrc", "json-report"),
         ("junitout", "test_schedule.log", "junit"),

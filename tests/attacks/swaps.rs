@@ -11,9 +11,11 @@ use crate::trees::{CANARY, User, below, scripts};
 use support::{Fixture, Ran, runner_path};
 
 /// Everything that a run can be told to write or to read in the tree.
-const OPTIONS: &str = "--no-variants -j1 --order=listed --update --junit=reports/junit.xml --logfile=r.tap \
+const OPTIONS: &str = "--no-variants -j1 --order=listed --junit=reports/junit.xml --logfile=r.tap \
     --events=reports/r.ndjson --json-report=reports/r.json --html=r.html --expectations=reports/known.txt \
-    --write-expectations=reports/known.txt --keep-compiled=kept --temp-dir=tmp";
+    --keep-compiled=kept --temp-dir=tmp";
+/// A run can write either this list or, with `--update`, the expected files.
+const WRITE_LIST: &str = "--write-expectations=reports/known.txt";
 /// The paths that these options and the subcommands name, or write by default.
 const NAMED: [&str; 13] = [
     "cache",
@@ -34,7 +36,8 @@ const NAMED: [&str; 13] = [
 /// Returns the command line that tries a subcommand. Panics for a new one, so that it cannot be forgotten.
 fn words_for(subcommand: &str) -> String {
     let more = match subcommand {
-        "run" | "" => OPTIONS,
+        "" => &format!("{OPTIONS} {WRITE_LIST}"),
+        "run" => &format!("{OPTIONS} --update"),
         "runs replay" => {
             "--junit=reports/junit.xml --logfile=r.tap --write-expectations=reports/known.txt"
         }
@@ -164,7 +167,12 @@ fn check_tree(seed: u64, subcommands: &[String]) -> bool {
         );
     };
     // Suites that are named run whatever the tree's default suites are, and `swap` comes first.
-    check(&format!("{OPTIONS} swap *"));
+    let accept = if seed.is_multiple_of(3) {
+        "--update"
+    } else {
+        WRITE_LIST
+    };
+    check(&format!("{OPTIONS} {accept} swap *"));
     let is_swapped = path.is_symlink();
     for subcommand in subcommands {
         check(&words_for(subcommand));
@@ -219,7 +227,7 @@ fn a_swapped_place_for_output_is_not_written_through() {
             &format!("rm -rf {name}; ln -s {} {name}", target.display()),
         );
         let before = contents(&user.path("outside"));
-        let ran = run(&user, &tree, OPTIONS);
+        let ran = run(&user, &tree, &format!("{OPTIONS} {WRITE_LIST}"));
         support::says(&ran, 5, &[name.split('/').next().unwrap()]);
         assert!(contents(&user.path("outside")) == before, "{name}");
     }
