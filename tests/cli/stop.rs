@@ -44,6 +44,8 @@ fn ctrl_c_ends_the_run_with_a_partial_summary_and_exit_code_3() {
     assert_eq!(output.status.code(), Some(3));
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(text.contains("Interrupted"), "{text}");
+    let unrun = "2 tests have no verdict (interrupted).\n";
+    assert!(text.contains(unrun), "{text}");
     assert!(!text.contains("mjsunit/c-last"), "{text}");
     assert!(
         text.lines()

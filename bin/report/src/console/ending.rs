@@ -252,8 +252,6 @@ impl Ending {
     /// Returns the first tests without a verdict, below a heading with the reason.
     fn without_verdict(&self, end: &RunEnd) -> Vec<String> {
         let reason = match end.summary.stopped {
-            // The user has chosen the moment, so these are arbitrary tests, and the summary counts them.
-            Some(StopReason::Interrupted) if end.infra_errors.is_empty() => return Vec::new(),
             Some(reason) if !end.not_run.is_empty() => reason,
             _ => return Vec::new(),
         };
@@ -262,6 +260,10 @@ impl Ending {
         } else {
             &format!("{} tests have", end.not_run.len())
         };
+        // The user has chosen the moment, so the names would be those of arbitrary tests.
+        if reason == StopReason::Interrupted && end.infra_errors.is_empty() {
+            return vec![format!("{tests} no verdict ({reason}).")];
+        }
         let mut lines = vec![format!("{tests} no verdict ({reason}):")];
         let others = end
             .not_run
