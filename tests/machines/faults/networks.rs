@@ -56,16 +56,16 @@ fn workers_behind_nat_come_and_go_and_each_verdict_arrives_once() {
 fn a_file_that_needs_half_a_minute_on_a_slow_line_leaves_the_client_once() {
     const SIZE: usize = 16 << 20;
     let fleet = Fleet::start();
-    let known = Known::of(100, "sleep 0.2");
+    // The tests never end, so the first peers cannot finish the run before the last one has its copy.
+    let known = Known::of(100, "sleep 1000");
     let mut engine = vec![0; SIZE];
     fastrand::fill(&mut engine);
     known.tree.file("test/mjsunit/engine.bin", engine);
     let own = &fleet.own.namespace;
     let slow = format!("-n {own} qdisc add dev eth0 root tbf rate 5mbit burst 32kb latency 400ms");
     tool("tc", &slow).unwrap();
-    let ended = Run::start(&fleet.own, &known, &["--local-jobs=0"]).end();
-    ended.is_right(&known);
-    assert_eq!(ended.places.len(), 4, "{:#?}", ended.told());
+    let mut run = Run::start(&fleet.own, &known, &["--local-jobs=0"]);
+    run.amid(&Vec::from_iter(&fleet.peers), 0);
 
     let devices = fs::read_to_string(format!(
         "/proc/{}/net/dev",
