@@ -122,6 +122,13 @@ impl Captured {
             .split_at(self.bytes.len().saturating_sub(self.tail))
     }
 
+    /// Removes the last `count` bytes, as if the process had not written them. They must all come after the cut.
+    pub fn remove_end(&mut self, count: usize) {
+        self.bytes.truncate(self.bytes.len().saturating_sub(count));
+        self.total = self.total.saturating_sub(count as u64);
+        self.tail = self.tail.saturating_sub(count);
+    }
+
     /// Joins this stream and `next`. If this one was cut, only its beginning is kept, since a stream has one cut at most.
     #[must_use]
     pub fn followed_by(&self, next: &Self) -> Self {

@@ -85,14 +85,23 @@ fn an_unexpected_warm_result_runs_again_cold() {
     let flaky = "FAIL PASS";
     assert_eq!(
         after(&ran, " default: "),
-        [warm, flaky, "FAIL", "TIMEOUT PASS", cold, cold, warm, warm],
+        [
+            warm,
+            flaky,
+            "FAIL",
+            "TIMEOUT PASS",
+            "TIMEOUT PASS",
+            cold,
+            warm,
+            warm
+        ],
         "{}",
         ran.all()
     );
     assert_eq!(distinct(after(&ran, "engine=")), 2);
     assert!(
         ran.stdout()
-            .contains("8 tests: 5 passed, 1 failed, 2 flaky; 3 warm"),
+            .contains("8 tests: 4 passed, 1 failed, 3 flaky; 3 warm"),
         "{}",
         ran.all()
     );
@@ -524,6 +533,29 @@ fn a_long_output_hides_no_crash() {
         let tree = with(&[&format!("[ -z $WARM ] || {{ {crash}; }}")]);
         says(&run_warm(&tree, &["--warm"]), 5, &["SIGSEGV"]);
     }
+}
+
+#[test]
+fn a_long_output_hides_no_failure() {
+    for stream in [1, 2] {
+        let flood = format!("yes | head -c 300000 >&{stream}");
+        let tree = with(&[&flood, &format!("{flood}; [ -z $WARM ]")]);
+        let ran = run_warm(&tree, &["--warm", "--warm-check=0", "--flaky=fail"]);
+        assert_eq!(after(&ran, " default: "), ["pass; warm", "FAIL PASS"]);
+        says(&ran, 1, &["1 flaky"]);
+    }
+}
+
+#[test]
+fn a_negative_test_that_fails_warm_without_an_error_is_flaky() {
+    let tree = with(&["true"]);
+    edit_host(&tree, "script =", "error-type = 'constructor'\nscript =");
+    tree.file(
+        "test/own/t0.js",
+        "/*---\nflags: [noStrict]\nnegative: {phase: runtime, type: Oops}\n---*/\n[ $WARM ] || echo Oops; exit 1",
+    );
+    let ran = run_warm(&tree, &["--warm", "--warm-check=0", "--flaky=fail"]);
+    assert_eq!(after(&ran, " default: "), ["FAIL PASS"], "{}", ran.all());
 }
 
 #[test]

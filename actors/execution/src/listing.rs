@@ -10,7 +10,8 @@ use flotilla_messages::warm::WarmError;
 use flotilla_messages::{ListCommand, ListOutput, ListRunner, Output, StartError};
 use flotilla_os::process::reaper::ReaperGuard;
 use flotilla_os::process::{
-    Ended, Launch, Launcher, Limits, Orphans, Resident, RunId, StopStage, StopSwitch, Worker,
+    Ended, Launch, Launcher, Limits, LongReader, Orphans, Resident, RunId, StopStage, StopSwitch,
+    Worker,
 };
 use flotilla_os::terminal::TypedKeys;
 
@@ -85,7 +86,8 @@ impl ListProcesses {
         let mut engine = Resident::start(&self.launcher, launch).map_err(WarmError::from)?;
         let mut outputs = Vec::new();
         for file in files {
-            outputs.push(worker.run_warm(&mut engine, &file?, limits, &switch)?);
+            let long: [LongReader<'_>; 2] = [&mut |_| {}, &mut |_| {}];
+            outputs.push(worker.run_warm(&mut engine, &file?, limits, long, &switch)?);
         }
         let end = worker.retire(engine, limits, &switch);
         outputs.push(end.ok_or("does not end with its input")?);

@@ -40,9 +40,6 @@ pub enum WarmError {
     /// The test has exceeded its time limit, or the answer is stuck in a buffer.
     #[error("did not answer in time")]
     TimedOut(Box<Output>),
-    /// The output has exceeded its limit.
-    #[error("printed too much")]
-    Flooded,
     /// The engine has broken the protocol, so its other answers are doubtful too.
     #[error("printed '{printed}' where only the line 'Flotilla:Done:{number}:CODE' was due")]
     WrongAnswer {

@@ -1,5 +1,7 @@
 //! What a process prints: the part that is kept, and the latest part, which other threads can look at.
 
+#[cfg(unix)]
+use std::borrow::Cow;
 use std::fs::File;
 #[cfg(unix)]
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -77,6 +79,18 @@ impl KeptOutput {
             }
             last = rest;
         }
+    }
+
+    /// Returns all bytes if they fit, and otherwise the second half of the buffer, in order.
+    #[cfg(unix)]
+    fn latest(&self) -> Cow<'_, [u8]> {
+        if self.total <= self.cap as u64 {
+            return Cow::Borrowed(&self.bytes);
+        }
+        let ring_start = self.cap - self.cap / 2;
+        let older = &self.bytes[self.next..];
+        let newer = &self.bytes[ring_start..self.next];
+        Cow::Owned([older, newer].concat())
     }
 
     fn finish(mut self) -> Captured {
@@ -204,9 +218,9 @@ impl Stream<'_> {
         matches!(self.source, OutputSource::File(_))
     }
 
-    /// Returns all that was read, unless it is more than the cap.
-    pub(super) fn whole(&self) -> Option<&[u8]> {
-        (self.kept.total <= self.kept.cap as u64).then_some(&self.kept.bytes)
+    /// Returns everything that was read, or only its end if it exceeds the cap.
+    pub(super) fn latest(&self) -> Cow<'_, [u8]> {
+        self.kept.latest()
     }
 
     /// Reads once. Must be called only when poll reports the pipe as readable. Most processes print nothing, so that

@@ -16,12 +16,12 @@ use std::time::{Duration, Instant, SystemTime};
 
 use flotilla_messages::untrusted::{SHORT, untrusted_text};
 use flotilla_messages::warm::{WarmError, parse_answer};
-use flotilla_messages::{Captured, Exit, Output};
+use flotilla_messages::{Exit, Output};
 use rustix::process::{Pid, Signal, kill_process_group};
 
 use super::worker::{Worker, drain, exit_from_status, read_ready, wait};
 use crate::process::output::{OutputSource, Stream};
-use crate::process::{Launch, Launcher, Limits, StopStage, StopSwitch};
+use crate::process::{Launch, Launcher, Limits, LongReader, StopStage, StopSwitch};
 
 /// The maximum time for a read or write on its socket.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -109,7 +109,7 @@ impl Drop for Resident {
 }
 
 impl Worker {
-    /// Has an engine run a file.
+    /// Runs a file in a warm engine. `long` receives the output streams that exceed the cap.
     ///
     /// # Errors
     /// [`WarmError`]
@@ -118,10 +118,11 @@ impl Worker {
         engine: &mut Resident,
         file: &Path,
         limits: Limits,
+        long: [LongReader<'_>; 2],
         switch: &StopSwitch,
     ) -> Result<Output, WarmError> {
         engine.tests += 1;
-        let output = self.answer(engine, file, limits, switch);
+        let output = self.answer(engine, file, limits, long, switch);
         switch.clock.forget();
         output
     }
@@ -184,20 +185,19 @@ impl Worker {
         engine: &mut Resident,
         file: &Path,
         limits: Limits,
+        [long_out, long_err]: [LongReader<'_>; 2],
         switch: &StopSwitch,
     ) -> Result<Output, WarmError> {
         let [out, err] = engine.sources();
-        let mut long_out = |_: &[u8]| {};
-        let mut long_err = |_: &[u8]| {};
         let mut streams = [
-            Stream::new(out, limits.cap, &mut long_out),
-            Stream::new(err, limits.cap, &mut long_err),
+            Stream::new(out, limits.cap, long_out),
+            Stream::new(err, limits.cap, long_err),
         ];
         let end = engine.socket.as_fd();
         // What comes between two tests could be taken for the next one's proof that it has ended well.
         if engine.tests > 1 {
             drain(end, switch, &mut streams, &mut self.buffer);
-            let late = whole(&streams[0])?;
+            let late = streams[0].latest();
             if !late.is_empty() {
                 let printed = untrusted_text(late.trim_ascii(), SHORT);
                 return Err(WarmError::LateOutput(printed));
@@ -209,17 +209,7 @@ impl Worker {
         let number = engine.tests.wrapping_add(engine.offset);
         let (_, begun) = clock.start(|| engine.ask(number, file))?;
         let age = || clock.now().saturating_duration_since(begun);
-        loop {
-            if streams.iter().any(|stream| stream.whole().is_none()) {
-                // The answer is lost, but a crash must not be: the long output may be its report.
-                return Err(match self.await_end(engine, streams, limits, switch) {
-                    Some(end) if !end.exit.success() => WarmError::Ended(Box::new(end)),
-                    _ => WarmError::Flooded,
-                });
-            }
-            if parse_answer(whole(&streams[0])?, number)?.is_some() {
-                break;
-            }
+        while parse_answer(&streams[0].latest(), number)?.is_none() {
             let Some(rest) = limits.timeout.checked_sub(age()) else {
                 let [stdout, stderr] = streams.map(Stream::finish);
                 return Err(WarmError::TimedOut(Box::new(Output {
@@ -238,9 +228,7 @@ impl Worker {
             }
             if ready.ended {
                 drain(end, switch, &mut streams, &mut self.buffer);
-                if let Some(stdout) = streams[0].whole()
-                    && parse_answer(stdout, number)?.is_some()
-                {
+                if parse_answer(&streams[0].latest(), number)?.is_some() {
                     break;
                 }
                 let output = self.await_end(engine, streams, limits, switch);
@@ -255,21 +243,22 @@ impl Worker {
         let duration = age();
         // Standard error is another pipe, so its last bytes may not have been read yet.
         drain(end, switch, &mut streams, &mut self.buffer);
-        let answer = parse_answer(whole(&streams[0])?, number)?;
-        let (stdout, code) = answer.ok_or(WarmError::Flooded)?;
+        let latest = streams[0].latest();
+        let Some((before, code)) = parse_answer(&latest, number)? else {
+            // So much has followed the answer that it is no longer in the buffer.
+            return Err(WarmError::LateOutput(untrusted_text(&*latest, SHORT)));
+        };
+        let answer_len = latest.len() - before.len();
+        let [mut stdout, stderr] = streams.map(Stream::finish);
+        stdout.remove_end(answer_len);
         Ok(Output {
             exit: Exit::Code(code),
-            stdout: Captured::whole(stdout),
-            stderr: Captured::whole(whole(&streams[1])?),
+            stdout,
+            stderr,
             duration,
             started: Some(started),
             warm: true,
             ..Output::default()
         })
     }
-}
-
-/// Returns all that a warm engine has printed on a stream for its test.
-fn whole<'s>(stream: &'s Stream<'_>) -> Result<&'s [u8], WarmError> {
-    stream.whole().ok_or(WarmError::Flooded)
 }

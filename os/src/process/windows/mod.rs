@@ -77,6 +77,7 @@ mod absent {
             engine: &mut Resident,
             _: &Path,
             _: Limits,
+            _: [LongReader<'_>; 2],
             _: &StopSwitch,
         ) -> Result<Output, flotilla_messages::warm::WarmError> {
             match *engine {}

@@ -1,6 +1,5 @@
 //! Checks the warm engine of a host: tests must end there as they do alone, whatever ran before them.
 
-use flotilla_judge::{RegexCache, shows_cause};
 use flotilla_messages::warm::end_problem;
 use flotilla_messages::{Arg, Judge, Outcome, Output};
 
@@ -109,22 +108,10 @@ impl ShellProbe {
             Ok(outputs) => outputs,
             Err(error) => return Some(format!("the warm engine {error}")),
         };
-        let regexes = RegexCache::default();
         for (check, output) in checks.iter().zip(&outputs) {
             let WarmCheck { title, cold, .. } = check;
             let warm = outcome(&check.judge, output);
-            // An engine that does not report errors fails negative tests. That only costs them a run of their own.
-            let is_negative = matches!(
-                check.judge,
-                Judge::Test262 {
-                    negative: Some(_),
-                    ..
-                }
-            );
-            let is_unreported = is_negative
-                && !output.exit.success()
-                && !shows_cause(&check.judge, output, &regexes);
-            if warm != *cold && !is_unreported {
+            if warm != *cold {
                 return Some(format!("'{title}' is {warm} warm, but {cold} cold"));
             }
         }

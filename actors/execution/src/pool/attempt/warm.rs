@@ -10,15 +10,16 @@ use std::time::Duration;
 use flotilla_judge::{Judging, shows_cause};
 use flotilla_messages::port::work::JudgedRun;
 use flotilla_messages::warm::{WarmError, describe_end, end_problem};
-use flotilla_messages::{Judge, Outcome, Output, Reason, Recipe, TestCase, WarmRun};
-use flotilla_os::process::{Launch, Limits, Resident};
+use flotilla_messages::{Judgement, Outcome, Output, Reason, Recipe, TestCase, WarmRun};
+use flotilla_os::process::{Ended, Launch, Limits, LongReader, Resident};
 
 use super::Attempt;
+use super::process::until_judged;
 use crate::executor::{Judged, LeaseResult};
 use crate::pool::residents::Kept;
 
-/// A test that takes longer in a warm engine, or prints more, runs in a process of its own. With the test's own time
-/// limit, a hang would cost that twice.
+/// A test that takes longer in a warm engine runs again in its own process. With the test's own timeout, a hang would
+/// cost that time twice.
 const LIMITS: Limits = Limits {
     timeout: Duration::from_secs(10),
     grace: None,
@@ -57,6 +58,8 @@ fn cause(run: &JudgedRun) -> Option<String> {
 enum WarmResult {
     /// The engine has answered, or has exceeded the timeout.
     Judged(JudgedRun),
+    /// The test has failed without an error message. That does not prove even a known failure.
+    Unexplained(JudgedRun),
     /// The engine has crashed or exited. An earlier test may be the cause, so this is not a result of the test yet.
     EngineFailed { run: JudgedRun, tests: String },
 }
@@ -75,7 +78,9 @@ impl Attempt<'_> {
             {
                 LeaseResult::Judged(Box::new(Judged::new(case, run)))
             }
-            Some(WarmResult::Judged(run)) => self.compare_with_cold(case, isolated, run),
+            Some(WarmResult::Judged(run) | WarmResult::Unexplained(run)) => {
+                self.compare_with_cold(case, isolated, run)
+            }
             Some(WarmResult::EngineFailed { run, tests }) => {
                 self.explain_by_cold(case, isolated, run, &tests)
             }
@@ -177,11 +182,7 @@ impl Attempt<'_> {
     /// Runs a test in a warm engine. Returns `None` if that says nothing about the test or the engine.
     fn try_warm(&mut self, case: &TestCase, warm: &WarmRun) -> Option<WarmResult> {
         self.announce(case);
-        let (mut output, tests_of_ended) = self.warm_output(case, warm)?;
-        if let Some(client) = &self.setup().client {
-            client.rewrite(&mut output);
-        }
-        let judgement = Judging::new(&case.judge, None).judge(&output, self.regexes)?;
+        let (output, judgement, tests_of_ended) = self.judge_warm(case, warm)?;
         let outcome = judgement.outcome;
         let lacks_cause =
             outcome == Outcome::Fail && !shows_cause(&case.judge, &output, self.regexes);
@@ -206,16 +207,16 @@ impl Attempt<'_> {
         {
             self.retire(engine, case);
         }
-        // An engine need not report errors. It then proves neither a known failure nor the error of a negative test.
-        let is_negative =
-            matches!(&case.judge, Judge::Test262 { negative, .. } if negative.is_some());
-        let needs_cause = is_negative || case.expectation.allows(outcome);
-        (!needs_cause).then_some(WarmResult::Judged(run))
+        Some(WarmResult::Unexplained(run))
     }
 
-    /// Has the slot's engine run a test, and starts one if need be. If the engine has ended, the output comes with a
-    /// description of the tests that it had run.
-    fn warm_output(&mut self, case: &TestCase, warm: &WarmRun) -> Option<(Output, Option<String>)> {
+    /// Runs a test in the slot's engine, which is started if necessary, and judges it. If the engine has exited, also
+    /// returns a description of the tests that it had run.
+    fn judge_warm(
+        &mut self,
+        case: &TestCase,
+        warm: &WarmRun,
+    ) -> Option<(Output, Judgement, Option<String>)> {
         let setup = self.setup();
         let root = setup.launcher.root();
         let file = self.scratch_dir.compiled_path();
@@ -248,17 +249,26 @@ impl Attempt<'_> {
         }
         let mut earlier = Vec::new();
         let run = |engine: &mut Kept| {
-            let output = self
-                .worker
-                .run_warm(&mut engine.process, &file, limits, self.switch);
-            match output {
+            let mut once = |limits, long: [LongReader<'_>; 2]| {
+                let output =
+                    self.worker
+                        .run_warm(&mut engine.process, &file, limits, long, self.switch)?;
+                Ok(Ended {
+                    output,
+                    stopped: false,
+                    suspended: None,
+                })
+            };
+            let judged: Result<_, WarmError> =
+                until_judged(setup, self.regexes, case, None, limits, &mut once);
+            match judged {
                 Ok(_) => engine.tests.push(recipe),
                 Err(_) => earlier = std::mem::take(&mut engine.tests),
             }
-            output
+            judged
         };
         let error = match engines.with(slot, kept, &setup.launcher, launch, run)? {
-            Ok(output) => return Some((output, None)),
+            Ok(judged) => return judged.map(|(output, judgement)| (output, judgement, None)),
             Err(error) => error,
         };
         let event = format!("at {}, a warm engine {error}", case.name);
@@ -269,11 +279,16 @@ impl Attempt<'_> {
         log::info!("{event}");
         let tests = describe_tests(&earlier);
         self.prove_earlier_tests(earlier, launch, case);
-        match error {
-            WarmError::Ended(output) => Some((*output, Some(tests))),
-            WarmError::TimedOut(output) => Some((*output, None)),
-            _ => None,
+        let (mut output, tests) = match error {
+            WarmError::Ended(output) => (*output, Some(tests)),
+            WarmError::TimedOut(output) => (*output, None),
+            _ => return None,
+        };
+        if let Some(client) = &setup.client {
+            client.rewrite(&mut output);
         }
+        let judgement = Judging::new(&case.judge, None).judge(&output, self.regexes)?;
+        Some((output, judgement, tests))
     }
 
     /// Repeats the tests of an engine that was lost at `case`. That engine could not [end by itself](Self::retire), so their
@@ -309,7 +324,9 @@ impl Attempt<'_> {
                 Some(engine) => engine,
                 None => engine.insert(Resident::start(launcher, launch)?),
             };
-            self.worker.run_warm(engine, &file, LIMITS, self.switch)?;
+            let long: [LongReader<'_>; 2] = [&mut |_| {}, &mut |_| {}];
+            self.worker
+                .run_warm(engine, &file, LIMITS, long, self.switch)?;
         }
         Ok(engine)
     }
