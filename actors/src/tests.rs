@@ -194,7 +194,7 @@ fn what_cannot_be_run_or_breaks_is_one_tests_failure() {
     assert_eq!(why(1), "internal error: no such suite");
     assert_eq!(
         why(2),
-        "cannot read the expected output /no/such/file.out: No such file or directory (os error 2); --update writes it"
+        "cannot read the expected output /no/such/file.out: No such file or directory (os error 2); --update creates it if the test exits as expected"
     );
     assert_eq!(
         why(3),

@@ -238,7 +238,7 @@ impl ExpectedFileError {
 
     fn hint(&self) -> &'static str {
         match self.source.kind() {
-            io::ErrorKind::NotFound => "; --update writes it",
+            io::ErrorKind::NotFound => "; --update creates it if the test exits as expected",
             _ => "",
         }
     }

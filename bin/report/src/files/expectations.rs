@@ -20,7 +20,7 @@ use flotilla_suites::expectations::plain::{ListLines, name_in, with_new_outcomes
 use flotilla_suites::{DEFAULT_VARIANT, ListedEntry, ListedTest, TestPart, listed_key};
 
 use super::subtest_lines::EndedSubtests;
-use super::{ReportFile, outlook};
+use super::{NextRun, ReportFile};
 use crate::results::context::Context;
 use crate::text::format::{counted, cut};
 use crate::text::terminal::columns;
@@ -200,8 +200,19 @@ impl Expectations {
         }
     }
 
-    /// Says what was written, and what that means for the next run.
-    fn result(&self, end: &RunEnd) -> String {
+    /// Predicts the result of a run with the list that was written.
+    fn next_run(&self, end: &RunEnd) -> NextRun {
+        if self.is_overridden {
+            NextRun::Unknown("later files of --expectations override this one".into())
+        } else if self.keeps_shared_line.get() {
+            NextRun::Unknown("lines about these tests and others were kept".into())
+        } else {
+            NextRun::after(end, self.skipped_by_list.get() + self.unrun.len() as u64)
+        }
+    }
+
+    /// Describes what was written, and what that means for the next run.
+    fn result(&self, next_run: &NextRun) -> String {
         let path = self.file.path().display();
         let tests_with = |has: fn(&Ended) -> bool, has_below: fn(&EndedSubtests) -> bool| {
             let tests = self.tests.iter().filter(|(name, parts)| {
@@ -214,14 +225,6 @@ impl Expectations {
             });
             counted(tests.count(), "test")
         };
-        let unrecorded = self.skipped_by_list.get() + self.unrun.len() as u64;
-        let outlook = if self.is_overridden {
-            "may not pass, as later files of --expectations override this one".into()
-        } else if self.keeps_shared_line.get() {
-            "may not pass, as lines about these tests and others were kept".into()
-        } else {
-            outlook(end, unrecorded, &self.file.delivery)
-        };
         match self.old {
             OldList::Updated(_) => {
                 let tests = tests_with(|ended| ended.is_unexpected, EndedSubtests::has_surprises);
@@ -230,12 +233,12 @@ impl Expectations {
                     count => format!(", and for {} of imported lists", counted(count, "test")),
                 };
                 format!(
-                    "updated {path} for {tests} with an unexpected outcome{taken_over}; a new run {outlook}"
+                    "updated {path} for {tests} with an unexpected outcome{taken_over}; a new run {next_run}"
                 )
             }
             OldList::Replaced { .. } => {
                 format!(
-                    "wrote {} to {path}; a new run with --expectations {path} {outlook}",
+                    "wrote {} to {path}; a new run with --expectations {path} {next_run}",
                     tests_with(Ended::is_notable, EndedSubtests::has_failures)
                 )
             }
@@ -633,11 +636,14 @@ impl Reporter for Expectations {
             EventKind::Finished(report) => self.add(report),
             EventKind::RunFinished(end) => match self.text(end) {
                 Some(text) => match self.file.update(self.old.bytes(), &text) {
-                    Ok(()) => notice!(
-                        "runner: {}{}",
-                        self.result(end),
-                        changes(self.old.bytes(), &text)
-                    ),
+                    Ok(()) => {
+                        let next_run = self.next_run(end);
+                        if next_run == NextRun::Passes {
+                            self.file.delivery.accept();
+                        }
+                        let changes = changes(self.old.bytes(), &text);
+                        notice!("runner: {}{changes}", self.result(&next_run));
+                    }
                     Err(error) => notice!("runner: {error}"),
                 },
                 None => notice!(

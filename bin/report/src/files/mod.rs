@@ -19,6 +19,7 @@ pub mod tap;
 pub mod v8_logs;
 pub mod wptreport;
 
+use std::fmt;
 use std::fs::{File, FileType};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -251,19 +252,35 @@ impl ReportFiles {
     }
 }
 
-/// Accepts the results of a run if it is complete and all its unexpected ones were recorded. Returns whether a new run would pass,
-/// in words. `unrecorded` is the number of tests that would still count against it.
-fn outlook(end: &RunEnd, unrecorded: u64, delivery: &Delivery) -> String {
-    if unrecorded > 0 {
-        format!("would still fail in {}", counted(unrecorded, "test"))
-    } else if let Some(gaps) = end.conclusion().incomplete_because() {
-        format!(
-            "may not pass, as this one is incomplete: {}",
-            on_one_line(&gaps)
-        )
-    } else {
-        delivery.accept();
-        "would pass".into()
+/// What a new run would do, now that the results of this one are recorded.
+#[derive(Debug, PartialEq, Eq)]
+enum NextRun {
+    Passes,
+    /// This many tests have results that could not be recorded.
+    Fails(u64),
+    /// This run was incomplete, for this reason.
+    Unknown(String),
+}
+
+impl NextRun {
+    fn after(end: &RunEnd, unrecorded: u64) -> Self {
+        if unrecorded > 0 {
+            return Self::Fails(unrecorded);
+        }
+        match end.conclusion().incomplete_because() {
+            Some(gaps) => Self::Unknown(format!("this one is incomplete: {}", on_one_line(&gaps))),
+            None => Self::Passes,
+        }
+    }
+}
+
+impl fmt::Display for NextRun {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Passes => f.write_str("would pass"),
+            Self::Fails(tests) => write!(f, "would still fail in {}", counted(*tests, "test")),
+            Self::Unknown(reason) => write!(f, "may not pass, as {reason}"),
+        }
     }
 }
 
@@ -438,7 +455,7 @@ impl ReportFile {
     }
 
     /// Tells the user why the report cannot be made, and counts it as lost.
-    pub fn give_up(&self, reason: &dyn std::fmt::Display) {
+    pub fn give_up(&self, reason: &dyn fmt::Display) {
         if !self.is_lost.swap(true, Ordering::Relaxed) {
             let source = io::Error::other(reason.to_string());
             self.delivery.fail(&self.path, source);

@@ -20,7 +20,7 @@ use flotilla_os::files::FileStamp;
 use flotilla_os::{Access, Destination, PathExt, ReadRoot, WriteRoot};
 
 use super::delivery::Delivery;
-use super::{ReportFiles, is_protected, outlook};
+use super::{NextRun, ReportFiles, is_protected};
 use crate::results::context::Context;
 use crate::text::format::counted;
 use crate::text::stream::Console;
@@ -249,10 +249,11 @@ impl Regenerate {
             self.console
                 .line(&format!("{} changed.", counted(changed, "expected file")));
         }
-        self.console.line(&format!(
-            "A new run {}.",
-            outlook(end, unmended, &self.delivery)
-        ));
+        let next_run = NextRun::after(end, unmended);
+        if next_run == NextRun::Passes {
+            self.delivery.accept();
+        }
+        self.console.line(&format!("A new run {next_run}."));
     }
 }
 

@@ -66,7 +66,7 @@ impl Request {
         }
 
         let tests = &self.selection.tests;
-        let is_exact = tests.iter().map(|test| test.len() + 1).sum::<usize>() <= MAX_TESTS_LEN;
+        let is_exact = can_be_pasted(tests);
         let end = rerun_words(if is_exact { tests } else { &[] });
 
         let unlimited = option_words("max-fail", Some("0".into()));
@@ -83,15 +83,18 @@ impl Request {
         }
     }
 
-    /// Returns the command that runs the same tests and updates the list of known failures, if the run has such a list.
+    /// Returns the command that runs the same tests and updates the list of known failures. Returns `None` if the run has
+    /// no such list, or if no short command selects exactly these tests: one that ran more could record new failures.
     pub fn update_command(&self) -> Option<String> {
         let mut lists = self.subject.suites.expectations.iter();
         lists.find(|list| may_be_plain_list(list))?;
-        let mut words = self.selection.words_of_names();
-        let tests = &self.selection.tests;
-        if tests.iter().map(|test| test.len() + 1).sum::<usize>() <= MAX_TESTS_LEN {
-            words.extend(test_words(tests));
+        let selection = &self.selection;
+        let is_partial = selection.shard.is_some() || selection.rerun_failed.is_some();
+        if is_partial || !can_be_pasted(&selection.tests) {
+            return None;
         }
+        let mut words = selection.words_of_names();
+        words.extend(test_words(&selection.tests));
         words.push("--write-expectations".into());
         Some(format!(
             "{} {}",
@@ -248,6 +251,11 @@ impl Request {
     }
 }
 
+/// Whether TESTS are short enough to be repeated in a command.
+fn can_be_pasted(tests: &[String]) -> bool {
+    tests.iter().map(|test| test.len() + 1).sum::<usize>() <= MAX_TESTS_LEN
+}
+
 /// Returns TESTS as words that further options can follow, so without `--`.
 fn test_words(tests: &[String]) -> Vec<OsString> {
     let mut words = Vec::new();
@@ -370,6 +378,24 @@ mod tests {
         let many = with_tests(tests(MAX_TESTS_LEN)).rerun_command();
         assert_eq!(many.command, "runner --rerun-failed");
         assert!(!many.is_exact);
+    }
+
+    #[test]
+    fn the_update_command_never_runs_more_tests_than_the_run() {
+        let mut request = with_tests(vec!["s".into()]);
+        request.subject.suites.expectations = vec!["known.txt".into()];
+        let command = request.update_command().unwrap();
+        assert!(command.ends_with(" s --write-expectations"), "{command}");
+
+        let mut many = request.clone();
+        many.selection.tests = vec!["s".into(); MAX_TESTS_LEN];
+        let mut rerun = request.clone();
+        rerun.selection.rerun_failed = Some(None);
+        let mut shard = request;
+        shard.selection.shard = flotilla_suites::Shard::new(1, 2);
+        for request in [many, rerun, shard] {
+            assert_eq!(request.update_command(), None);
+        }
     }
 
     #[test]

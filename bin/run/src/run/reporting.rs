@@ -121,8 +121,11 @@ pub(super) fn report_context(
 
 /// Whether the user has asked for a single test file, and so wants to see it fail even if that is expected.
 fn names_one_file(plan: &Plan) -> bool {
+    if plan.selectors.len() != 1 {
+        return false;
+    }
     let names = plan.products.trees().flat_map(Tree::selected_names);
-    plan.selectors.len() == 1 && HashSet::<String>::from_iter(names).len() == 1
+    HashSet::<String>::from_iter(names).len() == 1
 }
 
 /// What the reporters of a run are made from.
