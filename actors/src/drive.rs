@@ -164,8 +164,8 @@ fn pool_setup(
         exec: options.exec.clone(),
         orphans,
         client: None,
-        trial_failed: Arc::new(move |reason| {
-            let _ = events.send(RunEvent::TrialFailed(reason));
+        smoke_test_failed: Arc::new(move |reason| {
+            let _ = events.send(RunEvent::SmokeTestFailed(reason));
         }),
         viewer: options.viewer.clone(),
         permits: options.permits.clone(),
@@ -216,11 +216,11 @@ fn start_actors(
     let mut scheduling = SchedulerOptions {
         confirm_failures: options.confirm_failures,
         reruns: options.reruns,
-        baseline_excuses: options
+        baseline_ok: options
             .exec
             .baseline
             .as_ref()
-            .is_some_and(|baseline| baseline.excuses),
+            .is_some_and(|baseline| baseline.tolerates_failures),
         failure_limit: FailureLimit {
             failures: options.exit_after_failures,
             flaky_counts: options.flaky_fails,
@@ -339,7 +339,7 @@ async fn until_over(
                 broken.get_or_insert(what);
                 timer.send_after(KILLED, RunEvent::OutOfPatience);
             }
-            Some(RunEvent::TrialFailed(reason)) => return Err(RunError::Trial(reason)),
+            Some(RunEvent::SmokeTestFailed(reason)) => return Err(RunError::SmokeTest(reason)),
             None => return Err(RunError::Died("run's channel")),
         }
     }

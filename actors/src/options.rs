@@ -127,9 +127,9 @@ pub enum RunError {
     /// An actor that lives as long as the run has died; its name.
     #[error("internal error: the {0} stopped unexpectedly")]
     Died(&'static str),
-    /// An engine cannot run any test; its trial's [`failure`](flotilla_messages::Trial::failure), with the engine's own message.
+    /// An engine cannot run any test; its trial's [`failure`](flotilla_messages::SmokeTest::failure), with the engine's own message.
     #[error("{0}")]
-    Trial(String),
+    SmokeTest(String),
     /// A part of the run cannot continue; the reason.
     #[error("the run was aborted: {0}")]
     Broken(String),

@@ -413,7 +413,7 @@ mod tests {
     }
 
     #[test]
-    fn a_good_signature_does_not_excuse_impossible_fields() {
+    fn a_good_signature_does_not_tolerate_impossible_fields() {
         let refused = |change: fn(&mut Presence)| {
             let mut presence = presence();
             change(&mut presence);

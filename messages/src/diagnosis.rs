@@ -13,7 +13,7 @@ pub const MAX_STACKS: usize = 32_000;
 /// The most characters in the text of a [`SourceExcerpt`].
 pub const MAX_EXCERPT: usize = 2_000;
 
-/// The findings about one attempt. Only [`Comparison::Excused`] can change a verdict.
+/// The findings about one attempt. Only [`Comparison::Tolerated`] can change a verdict.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Diagnosis {
     /// The lines around the place that the reason names.
@@ -81,13 +81,13 @@ pub struct Baseline {
     /// The file name of the run's engine and that of its counterpart, if the user named a file.
     pub engine: Option<(String, String)>,
     /// Whether failures that the baseline has too count as expected (`--baseline-ok`).
-    pub excuses: bool,
+    pub tolerates_failures: bool,
 }
 
 impl Baseline {
     /// The most tests that pass with the run's engine on which a baseline is tried before it may excuse failures. One
     /// that can run no test would otherwise excuse each test that fails without a word.
-    pub const TRIALS: u32 = 5;
+    pub const MAX_CHECKS: u32 = 5;
 }
 
 /// How a failed test does on the [`Baseline`].
@@ -98,7 +98,7 @@ pub enum Comparison {
     /// The test fails in the same way there.
     AlreadyFailing,
     /// The test fails in the same way there, which therefore counts as expected.
-    Excused,
+    Tolerated,
     /// The test passes there, but it also passed here when it ran again.
     Flaky,
     /// The baseline's program is missing, does not start, or is the test's own.
@@ -113,7 +113,7 @@ impl Comparison {
     const ALL: [Self; 7] = [
         Self::New,
         Self::AlreadyFailing,
-        Self::Excused,
+        Self::Tolerated,
         Self::Flaky,
         Self::NotStarted,
         Self::Unknown,
@@ -125,7 +125,7 @@ impl Comparison {
         match self {
             Self::New => "new",
             Self::AlreadyFailing => "already_failing",
-            Self::Excused => "excused",
+            Self::Tolerated => "tolerated",
             Self::Flaky => "flaky",
             Self::NotStarted => "not_started",
             Self::Unknown => "unknown",
@@ -144,7 +144,7 @@ impl fmt::Display for Comparison {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::New => "new",
-            Self::AlreadyFailing | Self::Excused => "already failing",
+            Self::AlreadyFailing | Self::Tolerated => "already failing",
             Self::Flaky => "flaky",
             Self::NotStarted => {
                 "not compared, as the baseline's program is the same or does not start"

@@ -380,7 +380,7 @@ pub enum Why {
         reason: String,
     },
     /// Peers were unable to run it.
-    Unable {
+    ExecutorError {
         /// For each of them, its name and what prevented it.
         reasons: Vec<String>,
     },
@@ -409,7 +409,7 @@ impl Why {
             Self::Late { .. } => "late",
             Self::Lost { .. } => "lost",
             Self::TakenBack { .. } => "taken_back",
-            Self::Unable { .. } => "unable",
+            Self::ExecutorError { .. } => "executor_error",
             Self::Rerun => "rerun",
             Self::Alone => "alone",
             Self::Confirmation { .. } => "confirmation",
@@ -450,7 +450,9 @@ impl fmt::Display for Why {
             }
             Self::Lost { at, reason } => write!(f, "rerun, because {at} was lost: {reason}"),
             Self::TakenBack { from, reason } => write!(f, "taken back from {from}: {reason}"),
-            Self::Unable { reasons } => write!(f, "peers cannot run it: {}", reasons.join("; ")),
+            Self::ExecutorError { reasons } => {
+                write!(f, "peers cannot run it: {}", reasons.join("; "))
+            }
             Self::Rerun => f.write_str("rerun after an unexpected outcome"),
             Self::Confirmation { peer } => write!(f, "to confirm the outcome from {peer}"),
         }

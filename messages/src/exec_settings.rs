@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Baseline, Trial};
+use crate::{Baseline, SmokeTest};
 
 /// The settings for executing tests that hold for a whole run.
 ///
@@ -22,7 +22,7 @@ pub struct ExecSettings {
     pub max_heavy: u16,
     /// The trials of engines that may be unable to run any test. On each machine, an engine must pass its trial before
     /// its verdicts count.
-    pub trials: Vec<Trial>,
+    pub smoke_tests: Vec<SmokeTest>,
     /// The number of crashes and hangs on each machine whose stacks are collected.
     #[serde(default)]
     pub stacks: u32,
@@ -47,7 +47,7 @@ impl ExecSettings {
             // Expected files are written only from the results of the client's own machine.
             writes_expected: false,
             max_heavy: self.max_heavy,
-            trials: self.trials.clone(),
+            smoke_tests: self.smoke_tests.clone(),
             stacks: self.stacks,
             // The baseline is on the client's machine, where the failures of peers run again.
             baseline: None,
@@ -63,7 +63,7 @@ impl Default for ExecSettings {
             memory: false,
             writes_expected: false,
             max_heavy: 1,
-            trials: Vec::new(),
+            smoke_tests: Vec::new(),
             stacks: 0,
             baseline: None,
         }

@@ -447,15 +447,15 @@ pub struct Uncaught {
     pub phases: Option<PhaseSigns>,
     /// Whether the shell aborts after such an error, so that an abort is no crash.
     pub aborts: bool,
-    /// Whether the harness has added [`SEAL`] to the name of the expected error. A report without it is then of a value
+    /// Whether the harness has added [`ERROR_TAG`] to the name of the expected error. A report without it is then of a value
     /// that only reads like that error, such as a string.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub sealed: bool,
+    pub tagged: bool,
 }
 
-/// What the harness of a negative test puts before the `name` of the error that it expects; see [`Uncaught::sealed`].
+/// What the harness of a negative test puts before the `name` of the error that it expects; see [`Uncaught::tagged`].
 /// A pattern for names of errors, such as `\w*Error`, matches the longer name too.
-pub const SEAL: &str = "Sealed_";
+pub const ERROR_TAG: &str = "Sealed_";
 
 /// Regular expressions for the report of a SyntaxError, from the match of [`Uncaught::pattern`] on. The first that matches
 /// counts. If none does, the phase is unknown. That fails a test which expects the error at run time, and no other.

@@ -59,8 +59,8 @@ pub mod wire;
 pub use case::service::{self, Service};
 pub use case::warm::{self, WarmRun};
 pub use case::{
-    Arg, CaseId, Expectation, LeaseId, MarkedFlaky, ProcessSetup, Program, SetupCommand, Streams,
-    Supplied, TestCase, TestContent, Trial, TrialKind,
+    Arg, CaseId, Expectation, LeaseId, MarkedFlaky, ProcessSetup, Program, SetupCommand, SmokeTest,
+    SmokeTestKind, Streams, Supplied, TestCase, TestContent,
 };
 pub use confinement::Extent;
 pub use datagram::{Datagram, DatagramError, DatagramKind, Presence};

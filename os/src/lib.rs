@@ -11,6 +11,7 @@
 //!
 //! This is the only crate that may have `unsafe` code. Its functions are sound however they are called.
 
+pub mod checksummed;
 mod clock;
 mod destination;
 mod errors;
@@ -26,7 +27,6 @@ mod paths;
 pub mod process;
 mod read_root;
 mod repository;
-pub mod sealed;
 pub mod stdio;
 pub mod terminal;
 mod write_root;

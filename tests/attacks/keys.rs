@@ -245,13 +245,13 @@ fn a_key_in_two_places_is_named_by_all_and_costs_no_link() {
             key(&owner).short()
         ),
     );
-    for twin in [&owner, &thief] {
+    for duplicate in [&owner, &thief] {
         // The peer says so only while it has links to both.
         until_logged(
-            twin,
+            duplicate,
             &format!("also used at 127.0.0.1, says {}", key(&peer).short()),
         );
-        until_usable(twin, &peer);
+        until_usable(duplicate, &peer);
     }
     peer.done(&["revoke", &owner.name()]);
     until("the warning goes with the key", || {
@@ -260,7 +260,7 @@ fn a_key_in_two_places_is_named_by_all_and_costs_no_link() {
 }
 
 #[test]
-fn twins_notice_each_other_but_a_replayed_datagram_raises_no_alarm() {
+fn duplicates_notice_each_other_but_a_replayed_datagram_raises_no_alarm() {
     let lan = Lan::new();
     let owner = Machine::unprivileged();
     let service = service();
@@ -270,9 +270,9 @@ fn twins_notice_each_other_but_a_replayed_datagram_raises_no_alarm() {
     until("the sender is asked for proof", || service.accept().is_ok());
     assert!(!owner.done(&["status"]).contains("also used"));
     lan.start(&thief);
-    for twin in [&owner, &thief] {
-        until_warned(twin, "this machine's key was also used at 127.0.0.1;");
-        assert_eq!(status(twin)["peers"], serde_json::json!([]));
+    for duplicate in [&owner, &thief] {
+        until_warned(duplicate, "this machine's key was also used at 127.0.0.1;");
+        assert_eq!(status(duplicate)["peers"], serde_json::json!([]));
     }
 }
 

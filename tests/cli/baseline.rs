@@ -64,7 +64,7 @@ fn with_baseline_ok_old_failures_are_expected_in_every_report() {
     );
     let junit = text(&tree, "junit.xml");
     assert!(
-        junit.contains(r#"name="baseline" value="excused""#) && !junit.contains("<failure"),
+        junit.contains(r#"name="baseline" value="tolerated""#) && !junit.contains("<failure"),
         "{junit}"
     );
     assert_eq!(
@@ -86,7 +86,7 @@ fn with_baseline_ok_old_failures_are_expected_in_every_report() {
 }
 
 #[test]
-fn only_a_failure_that_is_known_to_be_the_same_is_excused() {
+fn only_a_failure_that_is_known_to_be_the_same_is_tolerated() {
     let caught = r"printf 'TypeError: caught\n    at a.js:2:9\n'";
     let fatal = format!(r#"{caught}; printf 'RangeError: 1%s\n    at a.js:7:1\n' "$OLD"; exit 1"#);
     let tree = tree(&[
@@ -127,7 +127,7 @@ fn a_baseline_that_fails_the_tests_that_pass_is_refused() {
     says(&with_baseline_ok(&tree, &words), 5, &lines);
     let junit = text(&tree, "junit.xml");
     assert!(
-        junit.contains("the baseline is refused") && !junit.contains("excused"),
+        junit.contains("the baseline is refused") && !junit.contains("tolerated"),
         "{junit}"
     );
     says(
@@ -164,7 +164,7 @@ fn two_crashes_are_compared_by_their_stacks_whatever_the_budget_for_stacks() {
 }
 
 #[test]
-fn a_baseline_that_does_not_start_excuses_nothing() {
+fn a_baseline_that_does_not_start_tolerates_nothing() {
     let tree = tree(&[("a", "exit 1")]);
     let with = |baseline: &str| {
         tree.subcommand(&["--no-variants", "--baseline-ok", "--baseline", baseline])

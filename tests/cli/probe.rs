@@ -127,7 +127,7 @@ fn a_host_must_say_truly_where_the_type_of_an_error_comes_from() {
 }
 
 #[test]
-fn without_capture_the_trials_of_a_shell_stay_unseen() {
+fn without_capture_the_smoke_tests_of_a_shell_stay_unseen() {
     let tree = with_shell(checkout(), "exec $JS \"$1\"");
     tree.file("test/language/loud.js", "/*---\n---*/\nprint('own words');");
     let ran = tree.subcommand(&["--shell", "./myjs", "--no-capture", "language/loud"]);

@@ -314,7 +314,7 @@ fn a_record_without_a_variant_says_nothing_about_the_other_variants() {
 }
 
 #[test]
-fn a_new_list_excuses_only_the_variants_that_failed() {
+fn a_new_list_tolerates_only_the_variants_that_failed() {
     let tree = suite("", |_| {
         vec![
             script("a", "true", json!({})),

@@ -48,7 +48,7 @@ fn a_new_failure_in_a_file_with_known_ones_is_named_in_all_reports() {
 }
 
 #[test]
-fn a_subtest_that_fails_in_one_variant_is_not_excused_in_another() {
+fn a_subtest_that_fails_in_one_variant_is_not_tolerated_in_another() {
     let tree = project("echo 1..1; [ $1 ] || [ -e broken ] && printf 'not '; echo ok jit");
     let settings = "expectations = ['known.txt']\nvariants = 'default,ion'";
     tree.file(

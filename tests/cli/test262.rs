@@ -325,7 +325,7 @@ fn no_test_passes_on_a_shell_that_runs_nothing() {
 }
 
 #[test]
-fn the_trial_has_the_extra_flags_but_not_the_limit_on_output() {
+fn the_smoke_test_has_the_extra_flags_but_not_the_limit_on_output() {
     let shell = [
         "--shell",
         runner_path(),

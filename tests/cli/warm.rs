@@ -10,7 +10,7 @@ use support::runs::text;
 use support::test262::checkout;
 use support::{Fixture, Ran, json, says, until};
 
-use crate::residents::{ONE_BY_ONE, after, distinct, with};
+use crate::fork_server::{ONE_BY_ONE, after, distinct, with};
 
 const ON_SHELL_HOST: [&str; 4] = ["--shell", "./engine", "--host", "host.toml"];
 

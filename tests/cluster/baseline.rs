@@ -18,7 +18,7 @@ async fn a_broken_baseline_is_refused_although_the_tests_pass_on_a_peer_first() 
     options.exec.baseline = Some(Baseline {
         dir: fixture.path("old").display().to_string(),
         engine: None,
-        excuses: true,
+        tolerates_failures: true,
     });
     // No test ends on this machine before one has passed on the peer and is called back.
     let files = Rc::clone(&fixture);

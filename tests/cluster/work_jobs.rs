@@ -443,7 +443,9 @@ async fn a_test_that_this_machine_cannot_run_has_no_verdict() {
     client.ready(&files).await;
     client.say(WorkMessage::Assign(vec![lease(1, "good")]));
     match &client.endings(1).await[&1] {
-        RemoteEnding::Unable { reason } => assert!(reason.contains("interpreter"), "{reason}"),
+        RemoteEnding::ExecutorError { reason } => {
+            assert!(reason.contains("interpreter"), "{reason}")
+        }
         other => panic!("{other:?}"),
     }
     client.done().await;

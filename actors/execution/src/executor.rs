@@ -112,7 +112,7 @@ pub enum ExecutorEventKind {
     },
     /// A test that passed on this machine has run on the baseline too. Comes before that test's
     /// [`ExecutorEventKind::Finished`].
-    BaselineTried(BaselineTrial),
+    BaselineTried(BaselineCheck),
     /// A lease has ended.
     Finished {
         /// The lease's number in the run.
@@ -153,7 +153,7 @@ impl ExecutorEventKind {
 
 /// How the baseline did on a test that passes with the run's engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum BaselineTrial {
+pub enum BaselineCheck {
     /// The test passes there too.
     Passed,
     /// The test does not pass there. The text names the test and the reason, for display.
@@ -180,7 +180,7 @@ pub enum LeaseResult {
     Withdrawn,
     /// No verdict: this machine cannot run the test for reasons of its own (full disk, no memory, a program in another
     /// format). Another executor should try; one that answers so repeatedly gets no more leases.
-    Unable {
+    ExecutorError {
         /// The reason, for display.
         reason: String,
     },
@@ -230,16 +230,15 @@ impl LeaseResult {
                 ..Failed::new(case, reason)
             })),
             RemoteEnding::Withdrawn => Self::Withdrawn,
-            RemoteEnding::Unable { reason } => Self::Unable { reason },
+            RemoteEnding::ExecutorError { reason } => Self::ExecutorError { reason },
         }
     }
 
     /// Returns the result for a process that has the case already. The output of a test that ended as expected is left
     /// out, unless `keep_output` is set.
     pub fn into_ending(self, keep_output: bool) -> RemoteEnding {
-        let is_excused =
-            matches!(&self, Self::Judged(it) if it.case.excuses(it.run.judgement.outcome));
-        let is_dropped = !keep_output && self.as_expected() == Some(true) && !is_excused;
+        let is_tolerated = matches!(&self, Self::Judged(it) if it.case.tolerates_outcome(it.run.judgement.outcome));
+        let is_dropped = !keep_output && self.as_expected() == Some(true) && !is_tolerated;
         match self {
             Self::Judged(judged) => {
                 let mut run = judged.run;
@@ -254,7 +253,9 @@ impl LeaseResult {
                 reason: failed.reason,
             },
             Self::Withdrawn => RemoteEnding::Withdrawn,
-            Self::Unable { reason } | Self::Unsent { reason } => RemoteEnding::Unable { reason },
+            Self::ExecutorError { reason } | Self::Unsent { reason } => {
+                RemoteEnding::ExecutorError { reason }
+            }
         }
     }
 
@@ -263,7 +264,7 @@ impl LeaseResult {
         match self {
             Self::Judged(judged) => Some(&judged.case),
             Self::Failed(failed) => failed.case.as_ref(),
-            Self::Withdrawn | Self::Unable { .. } | Self::Unsent { .. } => None,
+            Self::Withdrawn | Self::ExecutorError { .. } | Self::Unsent { .. } => None,
         }
     }
 
@@ -272,7 +273,7 @@ impl LeaseResult {
         let changed = match self {
             Self::Judged(judged) => &judged.changed,
             Self::Failed(failed) => &failed.changed,
-            Self::Withdrawn | Self::Unable { .. } | Self::Unsent { .. } => return None,
+            Self::Withdrawn | Self::ExecutorError { .. } | Self::Unsent { .. } => return None,
         };
         (!changed.is_empty()).then_some(changed)
     }
@@ -282,7 +283,7 @@ impl LeaseResult {
         match self {
             Self::Judged(judged) => judged.changed = changed,
             Self::Failed(failed) => failed.changed = changed,
-            Self::Withdrawn | Self::Unable { .. } | Self::Unsent { .. } => {}
+            Self::Withdrawn | Self::ExecutorError { .. } | Self::Unsent { .. } => {}
         }
     }
 
@@ -293,7 +294,7 @@ impl LeaseResult {
                 Some(judged.case.expectation.allows(judged.run.judgement.outcome))
             }
             Self::Failed(_) => Some(false),
-            Self::Withdrawn | Self::Unable { .. } | Self::Unsent { .. } => None,
+            Self::Withdrawn | Self::ExecutorError { .. } | Self::Unsent { .. } => None,
         }
     }
 }
@@ -338,11 +339,11 @@ impl Judged {
     }
 
     /// Makes the outcome an expected one, because the test fails in the same way on the baseline.
-    pub fn excuse(&mut self) {
+    pub fn tolerate(&mut self) {
         let expectation = &mut self.case.expectation;
         expectation.outcomes.push(self.run.judgement.outcome);
         expectation.reason = Some("the baseline fails too (--baseline-ok)".into());
-        self.run.output.diagnosis_mut().baseline = Some(Comparison::Excused);
+        self.run.output.diagnosis_mut().baseline = Some(Comparison::Tolerated);
     }
 
     /// Creates the result of a test whose output was not compared with an expected file.

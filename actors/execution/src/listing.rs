@@ -10,8 +10,8 @@ use flotilla_messages::warm::WarmError;
 use flotilla_messages::{ListCommand, ListOutput, ListRunner, Output, StartError};
 use flotilla_os::process::reaper::ReaperGuard;
 use flotilla_os::process::{
-    Ended, Launch, Launcher, Limits, LongReader, Orphans, Resident, RunId, StopStage, StopSwitch,
-    Worker,
+    Ended, Launch, Launcher, Limits, LongReader, Orphans, PersistentProcess, RunId, StopStage,
+    StopSwitch, Worker,
 };
 use flotilla_os::terminal::TypedKeys;
 
@@ -83,7 +83,8 @@ impl ListProcesses {
         let marker = run.value(LeaseId(0));
         let launch = Launch::plain(&command.argv, &command.env, &command.unset_env, &marker);
         let (mut worker, switch) = new_worker()?;
-        let mut engine = Resident::start(&self.launcher, launch).map_err(WarmError::from)?;
+        let mut engine =
+            PersistentProcess::start(&self.launcher, launch).map_err(WarmError::from)?;
         let mut outputs = Vec::new();
         for file in files {
             let long: [LongReader<'_>; 2] = [&mut |_| {}, &mut |_| {}];

@@ -35,7 +35,7 @@ impl NewVerdict {
         let id = report.id.clone();
         let mut result = report.verdict();
         // The baseline excuses a failure only in this run. For the next one, the test has failed.
-        result.as_expected &= report.comparison() != Some(Comparison::Excused);
+        result.as_expected &= report.comparison() != Some(Comparison::Tolerated);
         Self {
             id,
             variation,

@@ -3,12 +3,12 @@
 use std::path::Path;
 
 use flotilla_execution::executor::LeaseResult;
-use flotilla_execution::pool::{RunEvidence, SetupError, expected_output, trial_failure};
+use flotilla_execution::pool::{RunEvidence, SetupError, expected_output, smoke_test_failure};
 use flotilla_judge::{Judging, RegexCache};
 use flotilla_messages::packet::VersionAnswer;
 use flotilla_messages::port::work::{JudgedRun, RemoteEnding};
 use flotilla_messages::untrusted::{LONG, untrusted_text};
-use flotilla_messages::{Judgement, Outcome, Output, TestCase, Trial};
+use flotilla_messages::{Judgement, Outcome, Output, SmokeTest, TestCase};
 use flotilla_sandbox::job_process::probe_failure;
 use tokio::sync::OnceCell;
 
@@ -23,17 +23,17 @@ pub struct Attempts {
     pub actions: Actions,
     planner: Planner,
     /// Set once each trial of the packet has passed.
-    trials: Vec<OnceCell<()>>,
+    smoke_tests: Vec<OnceCell<()>>,
 }
 
 impl Attempts {
     pub fn new(actions: Actions, planner: Planner) -> Self {
         Self {
             actions,
-            trials: planner
+            smoke_tests: planner
                 .packet
                 .exec
-                .trials
+                .smoke_tests
                 .iter()
                 .map(|_| OnceCell::new())
                 .collect(),
@@ -94,7 +94,7 @@ impl Attempts {
             expected_output(&case, &self.planner.root, false).map_err(|error| error.to_string());
         if case.service.is_some() {
             let reason = "it needs a service, which an action cannot have".into();
-            return Ok(RemoteEnding::Unable { reason });
+            return Ok(RemoteEnding::ExecutorError { reason });
         }
         let spec = match self.planner.test(&case) {
             Ok(spec) => spec,
@@ -107,7 +107,7 @@ impl Attempts {
         };
         let expected_bytes = expected.as_ref().ok().and_then(Option::as_deref);
         let run = async {
-            self.trials(&case, watch).await?;
+            self.smoke_tests(&case, watch).await?;
             self.judged(&case, &spec, expected_bytes, watch).await
         };
         match run.await {
@@ -118,32 +118,39 @@ impl Attempts {
                 RemoteError::Failed(reason)
                 | RemoteError::Missing(reason)
                 | RemoteError::Unstarted(reason),
-            ) => Ok(RemoteEnding::Unable { reason }),
+            ) => Ok(RemoteEnding::ExecutorError { reason }),
             Err(error) => Err(error),
         }
     }
 
     /// Makes sure that the engine of a test has passed its trials.
-    async fn trials(&self, case: &TestCase, watch: &Watch<'_>) -> Result<(), RemoteError> {
-        for (trial, passed) in self.planner.packet.exec.trials.iter().zip(&self.trials) {
-            if trial.program == case.program {
+    async fn smoke_tests(&self, case: &TestCase, watch: &Watch<'_>) -> Result<(), RemoteError> {
+        for (smoke_test, passed) in self
+            .planner
+            .packet
+            .exec
+            .smoke_tests
+            .iter()
+            .zip(&self.smoke_tests)
+        {
+            if smoke_test.program == case.program {
                 passed
-                    .get_or_try_init(|| self.trial(trial, case, watch))
+                    .get_or_try_init(|| self.smoke_test(smoke_test, case, watch))
                     .await?;
             }
         }
         Ok(())
     }
 
-    async fn trial(
+    async fn smoke_test(
         &self,
-        trial: &Trial,
+        smoke_test: &SmokeTest,
         case: &TestCase,
         watch: &Watch<'_>,
     ) -> Result<(), RemoteError> {
         let spec = self
             .planner
-            .test(&trial.beside(case))
+            .test(&smoke_test.beside(case))
             .map_err(|error| RemoteError::Failed(error.to_string()))?;
         // The run must not take the start of the trial for that of the test.
         let silent = Watch {
@@ -151,8 +158,11 @@ impl Attempts {
             ..*watch
         };
         let output = self.last_step(case, &spec, false, &silent).await?;
-        match trial_failure(trial, &output) {
-            Some(why) => Err(RemoteError::Refused(format!("{}: {why}", trial.failure))),
+        match smoke_test_failure(smoke_test, &output) {
+            Some(why) => Err(RemoteError::Refused(format!(
+                "{}: {why}",
+                smoke_test.failure
+            ))),
             None => Ok(()),
         }
     }

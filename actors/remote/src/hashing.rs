@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use bazel_remote_apis::build::bazel::remote::execution::v2::Digest;
 use bazel_remote_apis::build::bazel::remote::execution::v2::digest_function::Value;
 use flotilla_messages::inputs::{Digest as OwnDigest, Hasher};
-use flotilla_os::sealed;
+use flotilla_os::checksummed;
 use flotilla_store::inputs::{SendError, Source};
 use rayon::prelude::*;
 use sha2::digest::DynDigest;
@@ -16,7 +16,7 @@ use sha2::digest::DynDigest;
 use crate::error::RemoteError;
 
 /// The cache has a line for each file: its own digest, a space, and the server's hash.
-const MAGIC: sealed::Magic = *b"FLHASH\0\x01";
+const MAGIC: checksummed::Magic = *b"FLHASH\0\x01";
 /// The cache starts again with the current files when it has this many entries besides them.
 const MAX_OTHERS: usize = 200_000;
 
@@ -117,7 +117,7 @@ impl HashFunction {
 
     /// Returns the server's hashes in a cache, by our own digests. A cache that is missing or damaged has none.
     fn load(self, path: &Path) -> BTreeMap<String, String> {
-        let body = sealed::read(path, &MAGIC).unwrap_or_default();
+        let body = checksummed::read(path, &MAGIC).unwrap_or_default();
         let length = self.digest(b"").hash.len();
         String::from_utf8_lossy(&body)
             .lines()
@@ -154,7 +154,7 @@ fn hexadecimal(mut hasher: Box<dyn DynDigest>) -> String {
 fn save(path: &Path, hashes: &BTreeMap<String, String>) -> io::Result<()> {
     let lines = hashes.iter().map(|(own, hash)| format!("{own} {hash}\n"));
     flotilla_os::create_dirs(path.parent().unwrap_or(path))?;
-    sealed::write(path, &MAGIC, lines.collect::<String>().as_bytes())?;
+    checksummed::write(path, &MAGIC, lines.collect::<String>().as_bytes())?;
     Ok(())
 }
 

@@ -59,7 +59,7 @@ impl Sandbox for SandboxOptions {
         });
         let for_events = Rc::clone(&leases);
         let owner = JobOwner {
-            trial_failed: Box::new(move |reason| (setup.trial_failed)(reason)),
+            smoke_test_failed: Box::new(move |reason| (setup.smoke_test_failed)(reason)),
             viewer: setup.viewer,
             ..JobOwner::new(move |kind| for_events.report(kind))
         };

@@ -166,7 +166,9 @@ impl InputWatch {
         let took = match result {
             LeaseResult::Judged(judged) => judged.run.output.duration,
             LeaseResult::Failed(_) => Duration::ZERO,
-            LeaseResult::Withdrawn | LeaseResult::Unable { .. } | LeaseResult::Unsent { .. } => {
+            LeaseResult::Withdrawn
+            | LeaseResult::ExecutorError { .. }
+            | LeaseResult::Unsent { .. } => {
                 return;
             }
         };

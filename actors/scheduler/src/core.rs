@@ -14,11 +14,12 @@
 mod assign;
 mod audit;
 mod ballot;
+mod baseline_ok;
 mod confirm;
 mod demand;
 mod effect;
 mod ending;
-mod excuses;
+mod executor_errors;
 mod executors;
 mod leases;
 mod lost;
@@ -28,7 +29,6 @@ mod table;
 #[cfg(test)]
 mod tests;
 mod trust;
-mod unable;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -39,19 +39,19 @@ use flotilla_execution::executor::{
 use flotilla_messages::{CaseId, EventKind, TestName, Times, Why};
 
 use self::assign::{Outbox, Sweeps, taken_back};
+use self::baseline_ok::{BaselineOk, PendingVerdict};
 use self::confirm::Confirmations;
 pub use self::demand::ASSUMED_SLOTS;
 pub use self::effect::{Effect, Input};
 use self::ending::{Ending, Failures};
-use self::excuses::{Excuses, PendingVerdict};
+pub use self::executor_errors::Candidates;
+use self::executor_errors::{Absences, Refusals};
 use self::executors::{Answered, Executor, Executors};
 use self::leases::{Leased, Leases};
 use self::lost::{Loss, Strikes};
 use self::rerun::RerunQueue;
 use self::table::{Index, Table, TypicalLength};
 use self::trust::Trust;
-pub use self::unable::Candidates;
-use self::unable::{Absences, Refusals};
 use crate::aggregator::{AggregatorMsg, Attempt};
 use crate::options::SchedulerOptions;
 
@@ -66,7 +66,7 @@ pub struct SchedulerCore {
     confirmations: Confirmations,
     trust: Trust,
     reruns: RerunQueue,
-    excuses: Excuses,
+    baseline_ok: BaselineOk,
     refusals: Refusals,
     absences: Absences,
     strikes: Strikes,
@@ -106,7 +106,7 @@ impl SchedulerCore {
             confirmations: Confirmations::default(),
             trust: Trust::new(options.confirm_failures),
             reruns: RerunQueue::new(options.reruns),
-            excuses: Excuses::new(options.baseline_excuses),
+            baseline_ok: BaselineOk::new(options.baseline_ok),
             refusals: Refusals::default(),
             absences: Absences::default(),
             strikes: Strikes::new(options.infra_retries),
@@ -157,7 +157,7 @@ impl SchedulerCore {
             }
             self.notice_stuck(now, effects);
         }
-        self.settle_excuses(now, effects);
+        self.release_held_failures(now, effects);
         self.outbox.flush(effects);
         self.end_if_done(now, effects);
     }
@@ -302,7 +302,9 @@ impl SchedulerCore {
                     leased.queued = Some(queued);
                 }
             }
-            ExecutorEventKind::BaselineTried(trial) => self.excuses.note(trial),
+            ExecutorEventKind::BaselineTried(baseline_check) => {
+                self.baseline_ok.note(baseline_check)
+            }
             ExecutorEventKind::Finished { lease, ending } => {
                 self.finished(now, id, lease, ending, effects);
             }
@@ -394,7 +396,9 @@ impl SchedulerCore {
                 );
             }
             LeaseResult::Withdrawn => {}
-            LeaseResult::Unable { reason } => self.was_unable(&leased, was_last, reason, effects),
+            LeaseResult::ExecutorError { reason } => {
+                self.on_executor_error(&leased, was_last, reason, effects)
+            }
             LeaseResult::Unsent { reason } => self.was_unsent(&leased, was_last, &reason, effects),
         }
     }
@@ -474,7 +478,7 @@ impl SchedulerCore {
                 },
             );
             if matches!(ending, LeaseResult::Judged(_)) {
-                executor.unable = 0;
+                executor.executor_errors = 0;
             }
         }
     }
@@ -496,7 +500,7 @@ impl SchedulerCore {
                 earlier,
                 refuted,
             };
-            self.excuse_and_give(verdict, effects);
+            self.tolerate_and_give(verdict, effects);
         }
     }
 

@@ -44,7 +44,7 @@ pub enum RunEvent {
     /// An actor that lives as long as the run has died; its name.
     Died(&'static str),
     /// An engine cannot run any test; the reason.
-    TrialFailed(String),
+    SmokeTestFailed(String),
     /// A part of the run cannot continue; the reason.
     Broken(String),
 }

@@ -11,7 +11,7 @@ pub struct SchedulerOptions {
     /// Which tests run again.
     pub reruns: Reruns,
     /// Whether failures that the baseline has too count as expected (`--baseline-ok`).
-    pub baseline_excuses: bool,
+    pub baseline_ok: bool,
     /// How many failures end the run.
     pub failure_limit: FailureLimit,
     /// The number of isolated attempts for a test that is suspected of killing executors.
@@ -30,7 +30,7 @@ impl Default for SchedulerOptions {
         Self {
             confirm_failures: ConfirmFailures::default(),
             reruns: Reruns::default(),
-            baseline_excuses: false,
+            baseline_ok: false,
             failure_limit: FailureLimit::default(),
             infra_retries: INFRA_RETRIES,
             unsorted: false,

@@ -45,7 +45,7 @@ pub fn main(first: &Request) -> ExitCode {
 fn next_round(first: &Request, passed: &RunRecord, time_left: Option<Duration>) -> Request {
     let mut next = first.clone();
     // The history now says that these tests pass, so `--rerun-failed` would no longer select them.
-    next.selection.recalled.clone_from(&passed.recalled);
+    next.selection.snapshot.clone_from(&passed.snapshot);
     next.policy.total_timeout = time_left;
     next.policy.cut_off = CutOff::Repetition;
     // The records of rounds that passed would soon push all other runs out.

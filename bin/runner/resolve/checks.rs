@@ -95,7 +95,7 @@ fn conflict(given: &Given<'_>, request: &Request) -> Option<&'static str> {
             "--baseline cannot be used with --local-jobs=0: the baseline runs unconfined, on this machine",
         );
     }
-    if baseline.excuses
+    if baseline.tolerates_failures
         && (outputs.updates_expected || outputs.reports.write_expectations.is_some())
     {
         return Some(

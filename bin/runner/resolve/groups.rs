@@ -120,7 +120,7 @@ impl Given<'_> {
                 pass_fail_tests: quick.or(settings.select.pass_fail_tests),
                 ..settings.select.clone()
             },
-            recalled: None,
+            snapshot: None,
         }
     }
 
@@ -218,7 +218,7 @@ impl Given<'_> {
         let control = &args.control;
         let baseline = control.baseline.clone().map(|path| BaselinePolicy {
             path,
-            excuses: control.baseline_ok,
+            tolerates_failures: control.baseline_ok,
         });
         let confirm_failures = match settings.confirm_failures {
             // Only this machine has the baseline, so each failure of a peer must run here as well.

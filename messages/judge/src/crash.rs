@@ -76,12 +76,12 @@ pub(super) fn is_crash(judge: &Judge, output: &Output, streams: [&Printed<'_>; 2
     {
         return false;
     }
-    let is_excused = match (wanted, output.exit) {
+    let is_tolerated = match (wanted, output.exit) {
         (ExitRule::Code(wanted), Exit::Code(code)) if wanted == code => true,
         _ if is_doubtful_end(judge, output.exit) => !is_known_failure(judge),
         _ => is_abort && rule == CrashRule::AbortFails,
     };
-    reports(&ASSERTION) || (is_violent(output.exit) && !is_excused)
+    reports(&ASSERTION) || (is_violent(output.exit) && !is_tolerated)
 }
 
 /// Whether an exit code may be a wrapper's word for a signal as well as the program's own number. Such an end is FAIL

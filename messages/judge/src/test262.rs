@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use flotilla_messages::judge::{END_MARK, HARNESS_LOADED, HarnessReport, PhaseSigns, SEAL};
+use flotilla_messages::judge::{END_MARK, ERROR_TAG, HARNESS_LOADED, HarnessReport, PhaseSigns};
 use flotilla_messages::{Captured, Exit, Judge, Negative, Output, Phase, Uncaught};
 use regex::Regex;
 
@@ -79,8 +79,8 @@ struct ReportedError {
     kind: String,
     phase: Option<Phase>,
     line: String,
-    /// Whether the name had the [`SEAL`].
-    is_sealed: bool,
+    /// Whether the name had the [`ERROR_TAG`].
+    is_tagged: bool,
 }
 
 /// Checks that a host's patterns for errors are usable.
@@ -144,11 +144,15 @@ fn parse_report(host: HostPatterns<'_>, pattern: &Regex, found: &First<'_>) -> O
     if let Some(kind) = captures.name("type") {
         // A group such as `[^:\n]*` takes the CR of a line's end.
         let name = kind.as_str().trim_end_matches('\r');
-        let unsealed = name.strip_prefix(SEAL);
-        let name = unsealed.unwrap_or(name);
+        let untagged = name.strip_prefix(ERROR_TAG);
+        let name = untagged.unwrap_or(name);
         let phase = phase_of_error(host, name, found);
-        let seal_length = if unsealed.is_some() { SEAL.len() } else { 0 };
-        let line = line_at(kind.start() + seal_length);
+        let tag_length = if untagged.is_some() {
+            ERROR_TAG.len()
+        } else {
+            0
+        };
+        let line = line_at(kind.start() + tag_length);
         // A loose pattern takes the harness's mark for an error named `Test262`.
         if line == HARNESS_LOADED {
             return None;
@@ -157,7 +161,7 @@ fn parse_report(host: HostPatterns<'_>, pattern: &Regex, found: &First<'_>) -> O
             kind: name.to_owned(),
             phase,
             line,
-            is_sealed: unsealed.is_some(),
+            is_tagged: untagged.is_some(),
         }));
     }
     if captures.name("rejection").is_some() {
@@ -171,7 +175,7 @@ fn parse_report(host: HostPatterns<'_>, pattern: &Regex, found: &First<'_>) -> O
         kind: kind.to_owned(),
         phase,
         line,
-        is_sealed: false,
+        is_tagged: false,
     }))
 }
 
@@ -286,7 +290,7 @@ fn mismatch(
         Some(other) if other != *phase => Some(format!(
             "the {kind} came in phase {other}, expected phase {phase}"
         )),
-        _ if uncaught.sealed && !found.is_sealed => Some(format!(
+        _ if uncaught.tagged && !found.is_tagged => Some(format!(
             "expected a {kind}, but the uncaught value only reads like one: {}",
             shortened(&found.line)
         )),
@@ -374,7 +378,7 @@ mod tests {
             pattern: pattern.into(),
             phases: None,
             aborts: false,
-            sealed: false,
+            tagged: false,
         }
     }
 
@@ -394,9 +398,9 @@ mod tests {
     }
 
     #[test]
-    fn a_sealed_test_passes_only_with_the_seal() {
+    fn a_tagged_test_passes_only_with_the_tag() {
         let uncaught = Uncaught {
-            sealed: true,
+            tagged: true,
             ..with_pattern(r"(?m)^(?P<type>\w+):")
         };
         let negative = Negative {
@@ -579,7 +583,7 @@ mod tests {
         };
         let uncaught = Uncaught {
             aborts: false,
-            sealed: false,
+            tagged: false,
             pattern: r"(?m)^(?P<type>\w+): ".into(),
             phases: Some(phases),
         };

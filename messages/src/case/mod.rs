@@ -107,7 +107,7 @@ impl Expectation {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MarkedFlaky {
     /// The outcomes that are expected only because of the mark (`--flaky-tests=dontcare`).
-    pub excused: Vec<Outcome>,
+    pub tolerated: Vec<Outcome>,
 }
 
 /// Everything a machine needs to run one test and judge it.
@@ -319,10 +319,10 @@ impl TestCase {
     }
 
     /// Whether this outcome is expected only because the test is marked FLAKY. Reports keep its output.
-    pub fn excuses(&self, outcome: Outcome) -> bool {
+    pub fn tolerates_outcome(&self, outcome: Outcome) -> bool {
         self.marked_flaky
             .as_ref()
-            .is_some_and(|flaky| flaky.excused.contains(&outcome))
+            .is_some_and(|flaky| flaky.tolerated.contains(&outcome))
     }
 
     /// The command words with paths relative to the root, as listings show them.
@@ -375,7 +375,7 @@ impl SetupCommand {
 
 /// A tiny test that a program must get right before its verdicts count.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Trial {
+pub struct SmokeTest {
     /// The program.
     pub program: Program,
     /// The program's arguments.
@@ -383,14 +383,14 @@ pub struct Trial {
     /// The files that they name.
     pub recipe: Recipe,
     /// How the program must end.
-    pub kind: TrialKind,
+    pub kind: SmokeTestKind,
     /// What is wrong if it fails; the program's own message follows.
     pub failure: String,
 }
 
-/// How the program of a [`Trial`] must end.
+/// How the program of a [`SmokeTest`] must end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum TrialKind {
+pub enum SmokeTestKind {
     /// It prints [`END_MARK`](crate::judge::END_MARK), and exits with 0.
     Passes,
     /// It exits with an error.
@@ -399,7 +399,7 @@ pub enum TrialKind {
     Subtests,
 }
 
-impl Trial {
+impl SmokeTest {
     /// A trial that times out ends the run, so a short limit for tests does not apply to it.
     const MIN_TIMEOUT: Duration = Duration::from_secs(10);
 

@@ -47,7 +47,7 @@ pub enum StatusMessage {
     /// The sender still runs.
     Pong,
     /// The sender has a link to another daemon with the receiver's key, on the machine with this address.
-    Twin(IpAddr),
+    DuplicateKey(IpAddr),
     /// A message between machines that are being paired.
     Pairing(PairingMessage),
     /// A message for people who watch the cluster.
@@ -113,7 +113,7 @@ impl StatusMessage {
             Self::Hint(HintMessage::SeenAt(_)) => true,
             // The reader of a statement checks its length first.
             Self::TrustYouNow(_) | Self::Statement(_) | Self::Load(_) | Self::Pairing(_) => true,
-            Self::Ping | Self::Pong | Self::Twin(_) | Self::Watch(_) => true,
+            Self::Ping | Self::Pong | Self::DuplicateKey(_) | Self::Watch(_) => true,
         }
     }
 }

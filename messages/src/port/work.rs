@@ -227,7 +227,7 @@ pub enum RemoteEnding {
     Withdrawn,
     /// The peer could not run the test because of a local problem (full disk, no memory, exec format error): no
     /// verdict.
-    Unable {
+    ExecutorError {
         /// The reason, as text for users.
         reason: String,
     },

@@ -82,7 +82,7 @@ fn messages() -> Vec<WorkMessage> {
         outcome: Outcome::Fail,
         reason: "no file".into(),
     };
-    let unable = RemoteEnding::Unable {
+    let unable = RemoteEnding::ExecutorError {
         reason: "no space".into(),
     };
     let endings = [differing, judged, failed, RemoteEnding::Withdrawn, unable]

@@ -44,7 +44,9 @@ pub use serial_lock::SerialLock;
 pub use switch::{StopStage, StopSwitch};
 #[cfg(unix)]
 pub use system::ForkServer;
-pub use system::{PausedProcess, Resident, Worker, keep_child_status, reaper, starting_detached};
+pub use system::{
+    PausedProcess, PersistentProcess, Worker, keep_child_status, reaper, starting_detached,
+};
 pub use worker::{Ended, Limits};
 
 /// The only argument that makes the built-in shell a fork server; internal.

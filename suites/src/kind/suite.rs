@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use flotilla_messages::{
-    Arg, Expectation, Judge, Labels, Outcome, Program, SubtestExpectation, SubtestRule, TestCase,
-    TestName, Trial,
+    Arg, Expectation, Judge, Labels, Outcome, Program, SmokeTest, SubtestExpectation, SubtestRule,
+    TestCase, TestName,
 };
 
 use super::{DEFAULT, OwnTest, RunFacts};
@@ -103,7 +103,7 @@ pub struct SuiteInfo {
     /// The keys of the options that the suite uses, of those that only some suites have.
     pub options: Vec<String>,
     /// The tests that the engine must get right on each machine before its verdicts count.
-    pub trials: Vec<Trial>,
+    pub smoke_tests: Vec<SmokeTest>,
     /// How the tests' [`Labels`] are summed up, if they have any.
     pub scoring: Option<Scoring>,
     /// Why none of the tests run on this build, if so. They are then listed as skipped.
@@ -142,7 +142,7 @@ pub struct TestFile<'a> {
     /// What tells the test from an earlier one of the same name, if there is one.
     pub detail: Option<&'static str>,
     /// Whether another test has the same name.
-    pub has_twin: bool,
+    pub has_module_sibling: bool,
 }
 
 /// A test whose source was read.

@@ -284,8 +284,8 @@ fn plain_case(
         .outcomes
         .has(Outcomes::FLAKY)
         .then_some(options.on_flaky());
-    let excused = if flaky == Some(FlakyTests::DontCare) {
-        excuse(&mut expectation)
+    let tolerated = if flaky == Some(FlakyTests::DontCare) {
+        tolerate(&mut expectation)
     } else {
         Vec::new()
     };
@@ -302,7 +302,7 @@ fn plain_case(
             TERM_GRACE
         }),
         retries: (flaky == Some(FlakyTests::KeepRetrying)).then_some(RETRIES),
-        marked_flaky: flaky.map(|_| MarkedFlaky { excused }),
+        marked_flaky: flaky.map(|_| MarkedFlaky { tolerated }),
         random_seed: None,
         ..context.into_case(checkout.program.clone(), args, patience, judge, expectation)
     })
@@ -401,21 +401,21 @@ pub fn follow(
 }
 
 /// Adds all outcomes to the expected ones, and returns those that were not among them.
-fn excuse(expectation: &mut Expectation) -> Vec<Outcome> {
+fn tolerate(expectation: &mut Expectation) -> Vec<Outcome> {
     let all = [
         Outcome::Pass,
         Outcome::Fail,
         Outcome::Crash,
         Outcome::Timeout,
     ];
-    let excused: Vec<Outcome> = all
+    let tolerated: Vec<Outcome> = all
         .into_iter()
         .filter(|outcome| !expectation.allows(*outcome))
         .collect();
-    expectation.outcomes.extend(&excused);
+    expectation.outcomes.extend(&tolerated);
     expectation.reason =
         Some("It is marked FLAKY, and --flaky-tests=dontcare accepts any outcome.".into());
-    excused
+    tolerated
 }
 
 impl PreparedTest for NodePrepared {

@@ -164,7 +164,7 @@ fn matching(
             Ok(tests) => {
                 let matching = tests
                     .iter()
-                    .filter(|test| !test.is_twin && pattern.matches_name(test.name()));
+                    .filter(|test| !test.is_module_sibling && pattern.matches_name(test.name()));
                 selectors.extend(matching.map(|test| selector(Pattern::Exact(test.name().into()))));
             }
             // Opening it reports the error.

@@ -109,8 +109,9 @@ impl SuiteKind for Arc<NodeSuite> {
         let next = self.test(TestKey(key.0.saturating_add(1)));
         Some(TestFile {
             path: &test.file,
-            detail: test.is_twin.then_some("mjs"),
-            has_twin: test.is_twin || next.is_some_and(|next| next.is_twin),
+            detail: test.is_module_sibling.then_some("mjs"),
+            has_module_sibling: test.is_module_sibling
+                || next.is_some_and(|next| next.is_module_sibling),
         })
     }
 

@@ -179,7 +179,7 @@ pub struct NodeTest {
     /// The test's file, relative to the suite's directory.
     pub file: String,
     /// True for a module beside a script of the same name. Both are tests.
-    pub is_twin: bool,
+    pub is_module_sibling: bool,
 }
 
 impl NodeTest {
@@ -218,10 +218,13 @@ pub fn find(dir: &ReadRoot, class: SuiteClass) -> Result<Vec<NodeTest>, ReadErro
     files.sort_unstable_by(|a, b| (without_extension(a), a).cmp(&(without_extension(b), b)));
     let mut tests: Vec<NodeTest> = Vec::with_capacity(files.len());
     for file in files {
-        let is_twin = tests
+        let is_module_sibling = tests
             .last()
             .is_some_and(|before| before.name() == without_extension(&file));
-        tests.push(NodeTest { file, is_twin });
+        tests.push(NodeTest {
+            file,
+            is_module_sibling,
+        });
     }
     Ok(tests)
 }

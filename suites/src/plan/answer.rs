@@ -48,10 +48,10 @@ pub enum AnswerError {
 
 impl Answer {
     /// Returns the instances of a test; none if the runner would not run it.
-    pub fn of(&self, name: &str, is_twin: bool) -> &[Answered] {
-        self.tests
-            .get(name)
-            .map_or(&[], |twins| &twins[usize::from(is_twin)])
+    pub fn of(&self, name: &str, is_module_sibling: bool) -> &[Answered] {
+        self.tests.get(name).map_or(&[], |module_siblings| {
+            &module_siblings[usize::from(is_module_sibling)]
+        })
     }
 
     /// Returns the names of the tests whose key is [`TestKey::FOREIGN`].
@@ -93,9 +93,9 @@ impl Answer {
                 ));
             }
             let keys = ours.get(name).map_or(&[][..], Vec::as_slice);
-            let is_twin = keys.iter().any(|key| is_twin_with(suite, *key, &own));
-            let twins = answer.tests.entry(name.to_owned()).or_default();
-            let instances = &mut twins[usize::from(is_twin)];
+            let is_module_sibling = keys.iter().any(|key| is_sibling_of(suite, *key, &own));
+            let module_siblings = answer.tests.entry(name.to_owned()).or_default();
+            let instances = &mut module_siblings[usize::from(is_module_sibling)];
             let key = InstanceKey::new(variant, own.strict, own.reverse);
             match instances.iter().find(|it| it.key == key) {
                 None => instances.push(Answered { key, own }),
@@ -114,7 +114,7 @@ impl Answer {
 }
 
 /// Whether the test with this key is the second of two twins, and has the file of the runner's test.
-fn is_twin_with(suite: &Suite, key: TestKey, own: &OwnTest) -> bool {
+fn is_sibling_of(suite: &Suite, key: TestKey, own: &OwnTest) -> bool {
     let ours = suite.file(key);
     let has_file = |its: &Path| its.ends_with(ours.path);
     ours.detail.is_some() && own.file.as_deref().is_some_and(has_file)
@@ -128,8 +128,9 @@ fn is_known_to_repeat(suite: &Suite, keys: &[TestKey], own: &OwnTest) -> bool {
             .as_ref()
             .is_some_and(|it| it.with_extension(extension).is_file())
     };
-    let has_twins = keys.iter().any(|key| suite.file(*key).has_twin);
-    suite.info.is_listed_twice || !has_twins && (keys.len() > 1 || has("js") && has("mjs"))
+    let has_module_siblings = keys.iter().any(|key| suite.file(*key).has_module_sibling);
+    suite.info.is_listed_twice
+        || !has_module_siblings && (keys.len() > 1 || has("js") && has("mjs"))
 }
 
 /// What it takes to ask the runner.

@@ -109,10 +109,12 @@ impl Products {
                 if !tests.contains(&key) {
                     continue;
                 }
-                let has_twin = suite.file(test.key).has_twin;
+                let has_module_sibling = suite.file(test.key).has_module_sibling;
                 let name = match (written(&path), test.subject().file) {
                     // In quotes, an extension would be part of the name.
-                    (Cow::Borrowed(_), Some(file)) if has_twin => format!("{}/{file}", suite.name),
+                    (Cow::Borrowed(_), Some(file)) if has_module_sibling => {
+                        format!("{}/{file}", suite.name)
+                    }
                     (name, _) => name.into_owned(),
                 };
                 let parts = parts(test);
@@ -126,7 +128,7 @@ impl Products {
                 let of_subtests = of_subtests.iter().filter(|entry| !entry.is_pattern());
                 let entries = entries
                     .into_iter()
-                    .map(|entry| ListedEntry::new(entry, &parts, has_twin))
+                    .map(|entry| ListedEntry::new(entry, &parts, has_module_sibling))
                     .collect();
                 let has_test = |layer: &Layer| layer.entries_of(test.subject()).next().is_some();
                 found.insert(
@@ -146,13 +148,13 @@ impl Products {
 }
 
 impl ListedEntry {
-    fn new(entry: &Entry, of_test: &BTreeSet<TestPart>, has_twin: bool) -> Self {
+    fn new(entry: &Entry, of_test: &BTreeSet<TestPart>, has_module_sibling: bool) -> Self {
         let covers = |part: &&TestPart| entry.covers(&part.variant, part.strict);
         Self {
             line: entry.line,
             text: entry.text.clone(),
             parts: of_test.iter().filter(covers).cloned().collect(),
-            names_test: !entry.is_pattern() && (!has_twin || entry.extension().is_some()),
+            names_test: !entry.is_pattern() && (!has_module_sibling || entry.extension().is_some()),
             names_variant: entry.variant_name.is_some(),
             skips: entry.outcomes.has(Outcomes::SKIP),
             decides: entry.outcomes.has(Outcomes::DECIDING),

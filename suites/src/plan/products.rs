@@ -11,7 +11,7 @@ use std::collections::{BTreeSet, HashSet};
 use std::path::PathBuf;
 
 use flotilla_messages::{
-    CaseId, Cases, CrashRule, Entry, Labels, Program, SkippedTest, TestCase, TestName, Trial,
+    CaseId, Cases, CrashRule, Entry, Labels, Program, SkippedTest, SmokeTest, TestCase, TestName,
     Unrunnable, history_key,
 };
 use flotilla_options::keys;
@@ -397,9 +397,9 @@ impl Products {
     }
 
     /// Returns the tests that engines must get right before their verdicts count.
-    pub fn trials(&self) -> Vec<Trial> {
+    pub fn smoke_tests(&self) -> Vec<SmokeTest> {
         self.suites()
-            .flat_map(|suite| suite.info.trials.clone())
+            .flat_map(|suite| suite.info.smoke_tests.clone())
             .collect()
     }
 

@@ -9,10 +9,10 @@ use flotilla_os::{PathExt, ReadRoot};
 
 use super::TIMEOUT;
 use super::choice::imports;
+use super::error_tag::{ErrorTag, ErrorType, UnprovableError};
 use super::frontmatter::Frontmatter;
 use super::host::{Goal, Host};
 use super::marks::Marks;
-use super::seal::{ErrorType, Seal, UnprovableError};
 use super::suite::Test262Suite;
 use super::template::{Piece, has_piece};
 use super::warm::OF_PROCESS;
@@ -50,8 +50,8 @@ pub struct TestSource {
     pub imports: bool,
     /// True if it needs what belongs to a whole process.
     pub needs_process: bool,
-    /// True if the test expects an error at run time, and has code that gets past a [`Seal`].
-    pub bypasses_seal: bool,
+    /// True if the test expects an error at run time, and has code that gets past a [`ErrorTag`].
+    pub bypasses_tag: bool,
 }
 
 /// Why the test in a file cannot run.
@@ -80,14 +80,14 @@ impl TestSource {
         let needs_process = OF_PROCESS.into_iter().any(mentions)
             || host.flags(&matter).next().is_some()
             || host.warm.as_ref().is_some_and(|warm| warm.keeps_cold(name));
-        let bypasses_seal = matter.runtime_error().is_some() && Seal::is_bypassed_by(text);
+        let bypasses_tag = matter.runtime_error().is_some() && ErrorTag::is_bypassed_by(text);
         Self {
             matter,
             file,
             checkout: PathBuf::new(),
             imports: OF_IMPORTS.into_iter().any(mentions),
             needs_process,
-            bypasses_seal,
+            bypasses_tag,
         }
     }
 
@@ -145,8 +145,8 @@ impl TestSource {
         match (is_marked, goal.has_harness(file)) {
             (true, true) => Marks::End,
             (true, false) => Marks::BareEnd,
-            (false, true) if self.matter.negative.is_some() => match self.seal(host) {
-                Ok(Some(seal)) => Marks::Sealed(seal),
+            (false, true) if self.matter.negative.is_some() => match self.error_tag(host) {
+                Ok(Some(error_tag)) => Marks::Tagged(error_tag),
                 _ => Marks::HarnessLoaded,
             },
             (false, _) => Marks::None,
@@ -157,7 +157,7 @@ impl TestSource {
     ///
     /// # Errors
     /// The test must not run there, since it could pass with a wrong error.
-    pub fn seal(&self, host: &Host) -> Result<Option<Seal>, UnprovableError> {
+    pub fn error_tag(&self, host: &Host) -> Result<Option<ErrorTag>, UnprovableError> {
         let (Some(kind), Some(goal)) = (self.matter.runtime_error(), host.goal(&self.matter))
         else {
             return Ok(None);
@@ -172,8 +172,8 @@ impl TestSource {
         if !goal.has_harness(&goal.file(false)) {
             return Err(UnprovableError::NoHarness);
         }
-        match Seal::new(kind, self.matter.has_flag("raw")) {
-            Some(seal) if !self.bypasses_seal => Ok(Some(seal)),
+        match ErrorTag::new(kind, self.matter.has_flag("raw")) {
+            Some(error_tag) if !self.bypasses_tag => Ok(Some(error_tag)),
             _ => Err(UnprovableError::Forgeable),
         }
     }
@@ -205,10 +205,10 @@ impl TestSource {
             Vec::new()
         };
         let report = match marks {
-            Marks::HarnessLoaded | Marks::Sealed(_) if goal.is_one_program() => {
+            Marks::HarnessLoaded | Marks::Tagged(_) if goal.is_one_program() => {
                 HarnessReport::Joined
             }
-            Marks::HarnessLoaded | Marks::Sealed(_) => HarnessReport::Apart,
+            Marks::HarnessLoaded | Marks::Tagged(_) => HarnessReport::Apart,
             _ => HarnessReport::Silent,
         };
         Ok(Some(StrictHalf {
@@ -225,7 +225,7 @@ impl TestSource {
                 negative: negative.cloned(),
                 asynchronous: self.matter.has_flag("async"),
                 uncaught: Uncaught {
-                    sealed: matches!(marks, Marks::Sealed(_)),
+                    tagged: matches!(marks, Marks::Tagged(_)),
                     ..host.uncaught.clone()
                 },
                 harness: report,
@@ -237,7 +237,7 @@ impl TestSource {
     /// Returns the arguments of a warm engine and the recipe of one half there, or `None` if the test must run cold.
     pub fn warm_half(&self, host: &Host, strict: bool) -> Option<(Vec<Arg>, Recipe)> {
         // A worker reports errors in its own way, which need not show a seal.
-        if self.seal(host) != Ok(None) {
+        if self.error_tag(host) != Ok(None) {
             return None;
         }
         let goal = host.warm.as_ref()?.goal(self, host.module.is_some())?;
@@ -300,7 +300,7 @@ impl Test262Prepared {
             })
         } else if let Some((reason, line)) = host.refuses(name, &test.matter, source) {
             Some(by_host(reason.to_owned(), line))
-        } else if let Err(unprovable) = test.seal(host) {
+        } else if let Err(unprovable) = test.error_tag(host) {
             Some(by_host(unprovable.to_string(), None))
         } else {
             None
@@ -459,7 +459,7 @@ mod tests {
             checkout: PathBuf::new(),
             file: "test/a.js".into(),
             imports: false,
-            bypasses_seal: false,
+            bypasses_tag: false,
             needs_process: false,
         }
     }

@@ -7,14 +7,14 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::judge::PhaseSigns;
-use flotilla_messages::{Arg, Phase, Program, Trial, TrialKind, Uncaught};
+use flotilla_messages::{Arg, Phase, Program, SmokeTest, SmokeTestKind, Uncaught};
 use serde::Deserialize;
 use toml::Spanned;
 
 use super::choice::is_below;
+use super::error_tag::ErrorType;
 use super::frontmatter::Frontmatter;
 use super::marks::Marks;
-use super::seal::ErrorType;
 use super::template::{Filling, GoalError, Piece, argument, filled, has_piece, pieces, with_mark};
 use super::warm::{WarmFile, WarmHost};
 use super::wpt_host::WptHost;
@@ -345,7 +345,7 @@ impl Host {
                 pattern: file.error.clone().ok_or_else(|| missing("error"))?,
                 phases: None,
                 aborts: false,
-                sealed: false,
+                tagged: false,
             },
             error_type: None,
             can_block: file.can_block.ok_or_else(|| missing("can-block"))?,
@@ -491,28 +491,28 @@ impl Host {
     }
 
     /// Returns a script that must pass and one that must fail. Neither has files of the harness.
-    pub fn trials(&self, program: &Program, extra_flags: &[String]) -> Vec<Trial> {
+    pub fn smoke_tests(&self, program: &Program, extra_flags: &[String]) -> Vec<SmokeTest> {
         let mut args: Vec<Arg> = extra_flags.iter().cloned().map(Arg::Text).collect();
         args.extend(self.script.args(EMPTY));
-        let trial = |marks: Marks, failure: String| Trial {
+        let smoke_test = |marks: Marks, failure: String| SmokeTest {
             program: program.clone(),
             args: args.clone(),
             recipe: self
                 .filling(false, &[], marks, EMPTY)
                 .recipe(&self.script.file, self.script.harness()),
             kind: match marks {
-                Marks::Error => TrialKind::Fails,
-                _ => TrialKind::Passes,
+                Marks::Error => SmokeTestKind::Fails,
+                _ => SmokeTestKind::Passes,
             },
             failure,
         };
         let kind = &self.kind;
         vec![
-            trial(
+            smoke_test(
                 Marks::BareEnd,
                 format!("the host {kind} does not load on this shell"),
             ),
-            trial(
+            smoke_test(
                 Marks::Error,
                 format!("with the host {kind}, this shell does not fail a failing script"),
             ),

@@ -2,7 +2,7 @@
 
 use flotilla_messages::judge::{END_MARK, HARNESS_LOADED};
 
-use super::seal::Seal;
+use super::error_tag::ErrorTag;
 
 /// What is added to the harness and to a test. All of it follows their last lines, so no line number changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -12,7 +12,7 @@ pub enum Marks {
     /// The harness says that it has been evaluated. Otherwise its own error could pass a negative test.
     HarnessLoaded,
     /// The harness applies this seal, and then says that it has been evaluated.
-    Sealed(Seal),
+    Tagged(ErrorTag),
     /// The test says that it has reached its end, by a function that the harness has saved.
     End,
     /// The test says that it has reached its end, by `print`. This is for a test without a harness.
@@ -26,7 +26,7 @@ impl Marks {
     pub fn after_harness(self) -> String {
         match self {
             Self::HarnessLoaded => format!(";print(\"{HARNESS_LOADED}\");\n"),
-            Self::Sealed(seal) => seal.code() + &Self::HarnessLoaded.after_harness(),
+            Self::Tagged(error_tag) => error_tag.code() + &Self::HarnessLoaded.after_harness(),
             // A test may replace `print`, and may count the global names. So the function is kept in those that the harness
             // has anyway: in both, because a test may use one of the names for something else.
             Self::End => ";if (typeof Test262Error === \"function\") Test262Error.$print = print; \
@@ -41,7 +41,7 @@ impl Marks {
         let saved = "(typeof Test262Error === \"function\" && Test262Error.$print || \
             typeof assert === \"function\" && assert.$print || print)";
         match self {
-            Self::None | Self::HarnessLoaded | Self::Sealed(_) => String::new(),
+            Self::None | Self::HarnessLoaded | Self::Tagged(_) => String::new(),
             Self::End => format!("\n;{saved}(\"{END_MARK}\");\n"),
             Self::BareEnd => format!("\n;print(\"{END_MARK}\");\n"),
             Self::Error => "\n;throw new Error(\"this script must fail\");\n".to_owned(),

@@ -14,15 +14,15 @@ use std::time::{Duration, Instant};
 
 use flotilla_messages::recipe::{Assembled, harness_path};
 use flotilla_messages::untrusted::{LONG, SHORT, untrusted_lines, untrusted_text};
-use flotilla_messages::{Arg, Judge, ListCommand, Outcome, Output, Program, Trial};
+use flotilla_messages::{Arg, Judge, ListCommand, Outcome, Output, Program, SmokeTest};
 use flotilla_os::{ReadRoot, WriteRoot};
 use tempfile::TempDir;
 
 use super::case::TestSource;
 use super::checks::{self, CheckResult, HostCheck};
+use super::error_tag::UnprovableError;
 use super::frontmatter::Frontmatter;
 use super::host::{Host, PROBED};
-use super::seal::UnprovableError;
 use crate::kind::RunFacts;
 use crate::kit::error::{HostError, OpenError, ProbeError};
 use crate::kit::options::{Listings, Options};
@@ -333,11 +333,15 @@ impl ShellProbe {
     }
 
     /// Runs a trial of a run, whose arguments begin with the extra flags.
-    pub(crate) fn run_trial(&self, run: &RunFacts, trial: &Trial) -> Result<Output, HostError> {
+    pub(crate) fn run_smoke_test(
+        &self,
+        run: &RunFacts,
+        smoke_test: &SmokeTest,
+    ) -> Result<Output, HostError> {
         let root = run.root();
-        let files = trial.recipe.assemble(root, |path| root.read(path));
+        let files = smoke_test.recipe.assemble(root, |path| root.read(path));
         let files = files.map_err(|error| self.error(error.source))?;
-        self.run(&trial.args[run.build.extra_flags.len()..], files)
+        self.run(&smoke_test.args[run.build.extra_flags.len()..], files)
     }
 
     pub(crate) fn for_run(run: &RunFacts) -> Result<Self, HostError> {
@@ -636,7 +640,7 @@ impl ShellProbe {
         let matter = Frontmatter::read(&text).unwrap_or_default();
         // The checks of lookalikes mention errors, but none of them copies a seal.
         let source = TestSource {
-            bypasses_seal: false,
+            bypasses_tag: false,
             ..TestSource::new(host, name, file, matter, &text)
         };
         Ok((root, source))

@@ -10,13 +10,13 @@ use std::path::Path;
 
 use flotilla_messages::{Negative, Phase};
 use flotilla_os::files::{Directory, FileSystem};
-use flotilla_os::{ReadRoot, sealed, unix_nanos};
+use flotilla_os::{ReadRoot, checksummed, unix_nanos};
 
 use super::frontmatter::Frontmatter;
 use crate::kit::map_in_parallel;
 
 /// The first bytes of the file, with the version of its form.
-const MAGIC: &sealed::Magic = b"FLOFRNT1";
+const MAGIC: &checksummed::Magic = b"FLOFRNT1";
 /// Fewer tests are read sooner than the file.
 const MIN_FILES: usize = 256;
 /// More than there are processors: on a cold disk, most threads wait.
@@ -43,7 +43,9 @@ impl ReadAhead {
         }
         let file = cache
             .map(|cache| cache.join(hash((&**dir, texts, env!("CARGO_PKG_VERSION"))).to_string()));
-        let saved = file.as_deref().and_then(|file| sealed::read(file, MAGIC));
+        let saved = file
+            .as_deref()
+            .and_then(|file| checksummed::read(file, MAGIC));
         let text = String::from_utf8(saved.unwrap_or_default()).unwrap_or_default();
         let mut all = Self {
             lines: HashMap::with_capacity(names.len()),
@@ -87,7 +89,7 @@ impl ReadAhead {
                 .map(|range| &all.text[range.clone()])
                 .collect();
             lines.sort_unstable();
-            if let Err(error) = sealed::write(&file, MAGIC, lines.concat().as_bytes()) {
+            if let Err(error) = checksummed::write(&file, MAGIC, lines.concat().as_bytes()) {
                 // The next listing is only slower.
                 log::debug!("cannot write {}: {error}", file.display());
             }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
-use flotilla_messages::{Program, Trial};
+use flotilla_messages::{Program, SmokeTest};
 use flotilla_options::keys;
 
 use super::case::{Test262Error, Test262Prepared};
@@ -49,7 +49,7 @@ impl Test262Suite {
     }
 
     /// Returns none for the built-in shell, unless something comes between it and its own host.
-    fn trials(&self) -> Vec<Trial> {
+    fn smoke_tests(&self) -> Vec<SmokeTest> {
         let RunFacts {
             options,
             prefix,
@@ -61,7 +61,7 @@ impl Test262Suite {
         if self.program == Program::Builtin && is_plain {
             return Vec::new();
         }
-        self.host.trials(&self.program, &build.extra_flags)
+        self.host.smoke_tests(&self.program, &build.extra_flags)
     }
 }
 
@@ -74,7 +74,7 @@ impl SuiteKind for Arc<Test262Suite> {
             programs: vec![self.program.clone()],
             directories: vec![self.run.root().join(&self.place)],
             options: [keys::<Test262Options>(), vec!["host".into()]].concat(),
-            trials: self.trials(),
+            smoke_tests: self.smoke_tests(),
             skipped: self.run.build.skips_other_suites(),
             // The tests quote the specification and each other, while their paths say exactly what they test.
             has_similar_sources: true,

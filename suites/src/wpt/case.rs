@@ -7,7 +7,7 @@ use flotilla_messages::case::normalize;
 use flotilla_messages::hash::hash;
 use flotilla_messages::recipe::quoted;
 use flotilla_messages::subtests::split_variant;
-use flotilla_messages::{Arg, Judge, Labels, Part, Recipe, TestCase, Trial, TrialKind};
+use flotilla_messages::{Arg, Judge, Labels, Part, Recipe, SmokeTest, SmokeTestKind, TestCase};
 use flotilla_os::PathExt;
 
 use super::HARNESS;
@@ -295,15 +295,15 @@ fn args(suite: &WptSuite, flags: &[String], url: &str) -> Vec<Arg> {
 
 /// Returns the trial that runs a test of one line through the whole driver. If that cannot pass, every file would fail, and could
 /// be recorded as a known failure of the runtime.
-pub fn trial(suite: &WptSuite) -> Trial {
+pub fn smoke_test(suite: &WptSuite) -> SmokeTest {
     let url = url_without_server("/", false);
     let script = format!("{{path: \"/smoke-test.js\", text: \"{SMOKE_TEST}\"}}");
     let keys = "isSmokeTest: true, ports: []";
-    Trial {
+    SmokeTest {
         program: suite.program.clone(),
         args: args(suite, &[], &url),
         recipe: driven(suite, &url, keys, vec![Part::Text(script)]),
-        kind: TrialKind::Subtests,
+        kind: SmokeTestKind::Subtests,
         failure: format!(
             "the driver for WPT does not run on this shell with the host {}",
             suite.host.kind

@@ -11,7 +11,7 @@ use flotilla_messages::case::normalize;
 use flotilla_messages::subtests::{WPT, split_variant};
 use flotilla_os::{PathExt, ReadRoot};
 
-use self::case::trial;
+use self::case::smoke_test;
 use self::suite::WptSuite;
 use crate::expectations::StatusFile;
 use crate::files::select::{Origin, Pattern, Selector};
@@ -48,7 +48,7 @@ pub fn check_host(options: Options) -> Result<Vec<CheckResult>, OpenError> {
         return Ok(Vec::new());
     };
     loader.check_checkout()?;
-    let output = ShellProbe::for_run(&run)?.run_trial(&run, &trial(&loader.suite()?))?;
+    let output = ShellProbe::for_run(&run)?.run_smoke_test(&run, &smoke_test(&loader.suite()?))?;
     let checked = flotilla_judge::check_driver(&output);
     let mut results = vec![CheckResult {
         title: "WPT: a test of one line passes (printing, timers and exit)",

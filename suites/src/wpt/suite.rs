@@ -6,7 +6,7 @@ use flotilla_messages::Program;
 use flotilla_messages::subtests::split_variant;
 use flotilla_os::ReadRoot;
 
-use super::case::{WptPrepared, trial};
+use super::case::{WptPrepared, smoke_test};
 use super::meta::variants;
 use super::server::Server;
 use crate::files::select::NameFilter;
@@ -79,7 +79,7 @@ impl SuiteKind for Arc<WptSuite> {
             programs: vec![self.program.clone()],
             directories: vec![self.checkout.to_path_buf()],
             options: vec!["host".into(), "wptreport".into()],
-            trials: vec![trial(self)],
+            smoke_tests: vec![smoke_test(self)],
             keeps_lang: true,
             skipped: self.run.build.skips_other_suites(),
             sources_choose: true,

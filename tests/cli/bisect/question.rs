@@ -174,7 +174,7 @@ fn a_build_that_succeeds_without_making_the_engine_does_not_get_that_of_another_
 }
 
 /// A crash lies between the good commit and the bug, and is mended by `mend`.
-fn with_mended_crash(mend: &str) -> Project {
+fn with_fixed_crash(mend: &str) -> Project {
     Project::new(&format!(
         "commit good c2; engine 'kill -SEGV $$'; commit crash c4 c5; {mend}; commit c8"
     ))
@@ -182,7 +182,7 @@ fn with_mended_crash(mend: &str) -> Project {
 
 #[test]
 fn a_commit_that_fails_in_another_way_is_skipped_unless_any_failure_counts() {
-    let project = with_mended_crash("engine SUM=4; commit mend; engine SUM=5; commit bug");
+    let project = with_fixed_crash("engine SUM=4; commit mend; engine SUM=5; commit bug");
     says(
         &project.finds_the_bug(),
         0,
@@ -193,7 +193,7 @@ fn a_commit_that_fails_in_another_way_is_skipped_unless_any_failure_counts() {
 
 #[test]
 fn a_bug_that_another_failure_hides_is_named_as_a_range() {
-    let ran = with_mended_crash("engine SUM=5; commit mend").bisect(&["s/sum"]);
+    let ran = with_fixed_crash("engine SUM=5; commit mend").bisect(&["s/sum"]);
     assert_eq!(range(&ran), ["crash", "c4", "c5", "mend"]);
     says(&ran, 1, &["--any-failure"]);
 }

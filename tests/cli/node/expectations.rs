@@ -5,7 +5,7 @@ use std::fs;
 use super::{listed, names};
 use support::{Fixture, says};
 
-fn twins(script: &str, module: &str) -> Fixture {
+fn module_siblings(script: &str, module: &str) -> Fixture {
     Fixture::node(&[
         ("parallel/test-a.js", script),
         ("parallel/test-a.mjs", module),
@@ -21,7 +21,7 @@ fn expecting(tree: &Fixture, name: &str, text: &str) -> String {
 
 #[test]
 fn an_entry_with_an_extension_is_about_that_file_alone() {
-    let tree = twins("", "");
+    let tree = module_siblings("", "");
     let script = "parallel/test-a";
     let module = "parallel/test-a (default, mjs)";
     for (name, text, expected) in [
@@ -63,7 +63,7 @@ fn a_written_list_tells_a_script_from_the_module_of_its_name() {
         ("exit 1", "", "parallel/test-a.js FAIL"),
         ("", "exit 1", "parallel/test-a.mjs FAIL"),
     ] {
-        let tree = twins(script, module);
+        let tree = module_siblings(script, module);
         let list = tree.path("list.txt").display().to_string();
         tree.file("test/parallel/test-b.mjs", "exit 1");
         says(&tree.run(&["--write-expectations", &list]), 0, &[]);
@@ -82,7 +82,7 @@ fn a_written_list_tells_a_script_from_the_module_of_its_name() {
 
 #[test]
 fn a_line_for_both_files_stays_if_only_one_of_them_has_changed() {
-    let tree = twins("exit 1", "");
+    let tree = module_siblings("exit 1", "");
     let list = tree.path("list.txt");
     let write = format!("--write-expectations={}", list.display());
     for (before, after) in [
@@ -104,7 +104,7 @@ fn a_line_for_both_files_stays_if_only_one_of_them_has_changed() {
 
 #[test]
 fn denos_time_limit_is_used_and_an_unknown_key_is_named() {
-    let tree = twins("", "");
+    let tree = module_siblings("", "");
     let text = r#"{"tests": {"parallel/test-b.mjs": {"timeoutMs": 2500, "memoryMb": 1}}}"#;
     let list = expecting(&tree, "deno.jsonc", text);
     assert_eq!(

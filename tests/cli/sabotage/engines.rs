@@ -85,7 +85,7 @@ fn a_host_that_cannot_mark_modules_says_so_and_one_that_cannot_mark_scripts_is_r
 }
 
 #[test]
-fn a_known_name_does_not_save_an_engine_its_trials() {
+fn a_known_name_does_not_save_an_engine_its_smoke_tests() {
     let project = Project::new();
     let drops_options =
         r#"for word; do case $word in -*) ;; *) set -- "$@" "$word";; esac; shift; done"#;

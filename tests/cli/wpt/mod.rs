@@ -147,7 +147,7 @@ fn a_list_knows_subtests_and_is_kept_up_to_date() {
 }
 
 #[test]
-fn a_known_error_excuses_no_earlier_one_and_erases_no_line() {
+fn a_known_error_tolerates_no_earlier_one_and_erases_no_line() {
     let test = |ended: usize| {
         format!("for (const name of 'abc'.slice(0, {ended})) test(() => {{}}, name); throw 1;")
     };
@@ -172,7 +172,7 @@ fn a_known_error_excuses_no_earlier_one_and_erases_no_line() {
 }
 
 #[test]
-fn a_known_crash_excuses_no_error_before_it_unless_the_file_allows_errors() {
+fn a_known_crash_tolerates_no_error_before_it_unless_the_file_allows_errors() {
     let test = "test(() => {}, 'a'); promise_test(() => quit(86), 'z'); throw 'new';";
     let tree = project(&[("url/a.any.js", test)]);
     let crashes = "code=$?; [ $code = 86 ] && kill -SEGV $$; exit $code";
@@ -245,7 +245,7 @@ fn a_list_takes_a_file_for_all_its_variants() {
 }
 
 #[test]
-fn a_pattern_excuses_subtests_but_a_line_for_the_whole_file_does_not() {
+fn a_pattern_tolerates_subtests_but_a_line_for_the_whole_file_does_not() {
     let tree = project(&[("url/a.any.js", HALF)]);
     for (list, code, words) in [
         (r#"wpt/url/a.any :: "b"* FAIL"#, 0, "1 known failure"),
@@ -384,7 +384,7 @@ fn subtests_that_a_reason_only_counts_are_named_where_there_is_room() {
 }
 
 #[test]
-fn a_baseline_excuses_only_the_same_subtests() {
+fn a_baseline_tolerates_only_the_same_subtests() {
     let test = format!("{HALF} test(() => assert_equals(sum, 4), 'sum');");
     let tree = project(&[
         ("url/a.any.js", &test),

@@ -279,7 +279,7 @@ async fn a_test_that_needs_more_time_than_the_peer_allows_has_no_verdict() {
     client.say(WorkMessage::Assign(vec![lease(1, "long"), modest]));
     let endings = client.endings(2).await;
     let reason = "the test took more than 1 s (work.max-test-seconds)".into();
-    assert_eq!(endings[&1], RemoteEnding::Unable { reason });
+    assert_eq!(endings[&1], RemoteEnding::ExecutorError { reason });
     assert!(
         matches!(&endings[&2], RemoteEnding::Judged(run) if run.judgement.outcome == Outcome::Timeout)
     );

@@ -1,4 +1,4 @@
-//! Starts workers: by ssh, by any command, or as pilots of Slurm. Others join by themselves, through a [`Lobby`].
+//! Starts workers: by ssh, by any command, or as pilots of Slurm. Others join by themselves, through a [`JoinListener`].
 //!
 //! [`Launchers::open`] turns a [`WorkerStart`] into a stream to a worker that has greeted. From there on, the worker is a
 //! peer like any other.
@@ -6,7 +6,7 @@
 //! Invariant: nothing that was started outlives the run, even if the runner is killed.
 
 mod binaries;
-mod lobby;
+mod join_listener;
 mod process;
 mod slurm;
 mod ssh;
@@ -29,7 +29,7 @@ use tokio::time::{sleep, timeout};
 
 use self::binaries::Binaries;
 pub use self::binaries::{own_platform, program_for};
-pub use self::lobby::{Lobby, LobbyNews};
+pub use self::join_listener::{JoinEvent, JoinListener};
 use self::slurm::Pilots;
 use self::ssh::SshSession;
 
@@ -162,20 +162,20 @@ impl Launchers {
 
     /// Tells a worker that connects by itself that the run has no use for it.
     pub fn release(&self, start: &WorkerStart, reason: String) {
-        let (lobby, id) = match start {
-            WorkerStart::Joins(id) => (self.options.lobby.clone(), id.clone()),
-            WorkerStart::Pilot(number) => (self.pilots.lobby(), number.to_string()),
+        let (join_listener, id) = match start {
+            WorkerStart::Joins(id) => (self.options.join_listener.clone(), id.clone()),
+            WorkerStart::Pilot(number) => (self.pilots.join_listener(), number.to_string()),
             _ => return,
         };
-        if let Some(lobby) = lobby {
-            lobby.release(&id, reason);
+        if let Some(join_listener) = join_listener {
+            join_listener.release(&id, reason);
         }
     }
 
     /// Sends away the workers that wait, and cancels the pilots. Takes a few seconds at most.
     pub async fn close(&self) {
-        if let Some(lobby) = &self.options.lobby {
-            lobby.close().await;
+        if let Some(join_listener) = &self.options.join_listener {
+            join_listener.close().await;
         }
         self.pilots.close().await;
     }
@@ -310,8 +310,8 @@ impl Launchers {
                 }
             }
             WorkerStart::Pilot(number) => self.pilots.take(*number).await,
-            WorkerStart::Joins(id) => match &self.options.lobby {
-                Some(lobby) => Ok(lobby.take(id).await),
+            WorkerStart::Joins(id) => match &self.options.join_listener {
+                Some(join_listener) => Ok(join_listener.take(id).await),
                 None => Err(LaunchError::Failed("this run does not listen".into())),
             },
         }
@@ -362,7 +362,7 @@ pub struct LaunchOptions {
     /// The options of Slurm, if the run has pilots.
     pub slurm: Option<SlurmOptions>,
     /// Where workers join, if the run listens for them.
-    pub lobby: Option<Rc<Lobby>>,
+    pub join_listener: Option<Rc<JoinListener>>,
 }
 
 /// How ssh is run.

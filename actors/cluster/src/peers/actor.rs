@@ -27,7 +27,7 @@ use super::PeersOptions;
 use super::core::{Effect, Input, PeersCore};
 use super::worth::{ESTIMATE_EVERY, JoinTime, is_worthwhile};
 use crate::daemon_client::PeerChange;
-use crate::launch::{Launchers, LobbyNews, WorkerStart};
+use crate::launch::{JoinEvent, Launchers, WorkerStart};
 use crate::proxy::{
     CaseMaker, Distrust, JobInputs, JobTerms, PeerLimits, PeerProxy, Platform, PortDialler,
     ProxyEvent, ProxyEventKind, Reach, Scan, StopProxy, Target, Turns,
@@ -89,7 +89,7 @@ struct PauseOver(usize);
 /// Something has happened at the port for workers.
 #[derive(Message)]
 #[rtype(result = "()")]
-struct FromLobby(LobbyNews);
+struct FromJoinListener(JoinEvent);
 
 /// The scan for inputs has ended.
 #[derive(Message)]
@@ -140,7 +140,7 @@ impl Peers {
             ..WorkPacket::new(Engine::Builtin)
         };
         let mut core = PeersCore::new(local_share != LocalShare::All, peers.infra_wait);
-        if peers.launch.lobby.is_some() {
+        if peers.launch.join_listener.is_some() {
             core = core.listening();
         }
         Self {
@@ -219,12 +219,17 @@ impl Peers {
                 .run_pilots(&|text| aggregator.do_send(AggregatorMsg::notice(text)))
                 .await;
         });
-        if let Some(lobby) = self.options.launch.lobby.clone() {
-            self.notice(format!("listening for workers at {}", lobby.address()));
+        if let Some(join_listener) = self.options.launch.join_listener.clone() {
+            self.notice(format!(
+                "listening for workers at {}",
+                join_listener.address()
+            ));
             let own = context.address();
-            actix_rt::spawn(lobby.serve(Rc::new(move |news| own.do_send(FromLobby(news)))));
+            actix_rt::spawn(
+                join_listener.serve(Rc::new(move |news| own.do_send(FromJoinListener(news)))),
+            );
         }
-        if !self.options.peers.is_empty() || self.options.launch.lobby.is_some() {
+        if !self.options.peers.is_empty() || self.options.launch.join_listener.is_some() {
             self.scan_once(context);
         }
     }
@@ -583,12 +588,12 @@ impl Handler<ProxyEvent> for Peers {
     }
 }
 
-impl Handler<FromLobby> for Peers {
+impl Handler<FromJoinListener> for Peers {
     type Result = ();
 
-    fn handle(&mut self, FromLobby(news): FromLobby, context: &mut Self::Context) {
+    fn handle(&mut self, FromJoinListener(news): FromJoinListener, context: &mut Self::Context) {
         match news {
-            LobbyNews::Arrived { id, name } => {
+            JoinEvent::Arrived { id, name } => {
                 let target = Target {
                     name,
                     reach: Reach::Worker(WorkerStart::Joins(id)),
@@ -600,7 +605,7 @@ impl Handler<FromLobby> for Peers {
                     self.early_workers.push(target);
                 }
             }
-            LobbyNews::Refused(host) => {
+            JoinEvent::Refused(host) => {
                 if self.refused_hosts.len() < MAX_REFUSED_HOSTS
                     && !self.refused_hosts.contains(&host)
                 {

@@ -23,7 +23,7 @@ use flotilla_messages::{Fingerprint, PeerPart};
 use flotilla_scheduler::Candidates;
 
 use crate::launch::WorkerStart;
-use crate::proxy::{Excuse, ProxyEnd, Reach, Target, unused_name};
+use crate::proxy::{Blameless, ProxyEnd, Reach, Target, unused_name};
 
 /// This many peers are used however little work there is: some may be off, busy or slow, and a late test needs another
 /// machine for its copy.
@@ -298,10 +298,12 @@ impl RunPeer {
     }
 
     /// Takes back the blame for a visit that ended through no fault of the peer.
-    fn excuse(&mut self, excuse: Option<Excuse>) {
-        match excuse {
-            Some(Excuse::Unneeded) => self.fruitless_joins = self.fruitless_joins.saturating_sub(1),
-            Some(Excuse::JobDied) if self.job_crashes < MAX_JOB_CRASHES => {
+    fn blameless(&mut self, blameless: Option<Blameless>) {
+        match blameless {
+            Some(Blameless::Unneeded) => {
+                self.fruitless_joins = self.fruitless_joins.saturating_sub(1)
+            }
+            Some(Blameless::JobDied) if self.job_crashes < MAX_JOB_CRASHES => {
                 self.fruitless_joins = 0;
                 self.dials = 0;
                 self.job_crashes += 1;
@@ -320,11 +322,11 @@ pub struct PeersCore {
     /// How long such a run waits for a peer to come back.
     wait: Duration,
     /// When the last peer left, unless one has joined since.
-    deserted: Option<Instant>,
+    last_peer_left_at: Option<Instant>,
     /// Whether a worker may still join.
     awaits_workers: bool,
     /// Since when a run that listens, and has no slots of its own, has had no peer at all.
-    lonely: Option<Instant>,
+    awaiting_workers_since: Option<Instant>,
     /// Connected peers that are busy or drain. The run waits for them, and so keeps dialling the others.
     answering: BTreeSet<usize>,
     /// Keys that have lost their trust, and have not been usable since.
@@ -349,9 +351,9 @@ impl PeersCore {
             peers: Vec::new(),
             alone,
             wait,
-            deserted: None,
+            last_peer_left_at: None,
             awaits_workers: false,
-            lonely: None,
+            awaiting_workers_since: None,
             answering: BTreeSet::new(),
             distrusted: BTreeSet::new(),
             reasons: Vec::new(),
@@ -482,7 +484,7 @@ impl PeersCore {
             Need::None
         } else if self.count_here() > 0 || !self.answering.is_empty() {
             Need::Served
-        } else if let Some(then) = self.deserted {
+        } else if let Some(then) = self.last_peer_left_at {
             Need::AwaitsReturn(
                 self.wait
                     .saturating_sub(now.saturating_duration_since(then)),
@@ -540,7 +542,7 @@ impl PeersCore {
         target.name = unused_name(&target.name, self.peers.iter().map(|peer| &peer.target));
         self.add(target);
         self.awaits_workers = true;
-        self.lonely = None;
+        self.awaiting_workers_since = None;
         self.dial_reserve(0, effects);
         self.check_peers_remaining(effects);
     }
@@ -548,10 +550,12 @@ impl PeersCore {
     /// Stops waiting for workers if the run has had nobody for too long.
     fn tick(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         if !self.awaits_workers || !self.need(now).is_urgent() {
-            self.lonely = None;
+            self.awaiting_workers_since = None;
             return;
         }
-        if now.saturating_duration_since(*self.lonely.get_or_insert(now)) >= self.wait {
+        if now.saturating_duration_since(*self.awaiting_workers_since.get_or_insert(now))
+            >= self.wait
+        {
             self.awaits_workers = false;
             let seconds = self.wait.as_secs();
             self.reasons.push(format!(
@@ -633,7 +637,7 @@ impl PeersCore {
         peer.rescans = 0;
         // Dials that failed while it was away do not make the next pause longer.
         peer.dials = peer.dials.min(peer.fruitless_joins);
-        self.deserted = None;
+        self.last_peer_left_at = None;
         self.awaits_workers |= peer.target.reach.joins();
         let name = &peer.target.name;
         let text = match sent {
@@ -689,13 +693,13 @@ impl PeersCore {
         if !peer.state.has_proxy() {
             return;
         }
-        peer.excuse(end.excuse);
+        peer.blameless(end.blameless);
         if let PeerState::Here(since) = peer.state {
             if now.saturating_duration_since(since) >= BACKOFF_RESET_AFTER {
                 peer.dials = 0;
             }
             if here == 1 {
-                self.deserted = Some(now);
+                self.last_peer_left_at = Some(now);
             }
         }
         let Some(reason) = &end.reason else {
@@ -904,7 +908,7 @@ impl PeersCore {
 
 /// Decides what becomes of a trusted peer whose proxy has ended. `answered`: a link to it was up.
 fn redial(peer: &RunPeer, end: &ProxyEnd, answered: bool, need: Need, now: Instant) -> Redial {
-    if end.excuse == Some(Excuse::Outdated) && !end.joined && peer.rescans < MAX_RESCANS {
+    if end.blameless == Some(Blameless::Outdated) && !end.joined && peer.rescans < MAX_RESCANS {
         return Redial::Rescan;
     }
     // A peer that never answered is most likely switched off. But if the run has nobody else, it relies on the daemon,

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use flotilla_messages::inputs::Digest;
-use flotilla_os::sealed::{self, Magic};
+use flotilla_os::checksummed::{self, Magic};
 
 /// The time between two estimates. By the first one, tests without a history have shown whether they are short.
 pub(super) const ESTIMATE_EVERY: Duration = Duration::from_millis(100);
@@ -67,7 +67,7 @@ impl JoinTime {
             .chain(millis)
             .chain(others.flatten())
             .collect();
-        if let Err(error) = sealed::write(&self.file, &MAGIC, &body) {
+        if let Err(error) = checksummed::write(&self.file, &MAGIC, &body) {
             log::info!("cannot write {}: {error}", self.file.display());
         }
     }
@@ -77,7 +77,7 @@ impl JoinTime {
     }
 
     fn records(&self) -> Vec<[u8; RECORD_SIZE]> {
-        sealed::read(&self.file, &MAGIC)
+        checksummed::read(&self.file, &MAGIC)
             .unwrap_or_default()
             .as_chunks()
             .0

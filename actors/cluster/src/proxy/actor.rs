@@ -338,9 +338,9 @@ impl PeerProxy {
             relocate_programs(
                 packet
                     .exec
-                    .trials
+                    .smoke_tests
                     .iter_mut()
-                    .map(|trial| &mut trial.program),
+                    .map(|smoke_test| &mut smoke_test.program),
                 &native.elsewhere,
             );
         }

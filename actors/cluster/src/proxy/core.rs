@@ -150,12 +150,12 @@ pub struct ProxyEnd {
     /// Whether the peer may return: its link was cut, or it is restarting.
     pub again: bool,
     /// Why this end must not be held against the peer, if it must not.
-    pub excuse: Option<Excuse>,
+    pub blameless: Option<Blameless>,
 }
 
 /// Why a peer is not to blame that its proxy has ended without a result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Excuse {
+pub enum Blameless {
     /// The job has died, perhaps through one of its tests.
     JobDied,
     /// The run had no test for the peer.
@@ -570,7 +570,7 @@ impl ProxyCore {
             reason: None,
             joined,
             again: false,
-            excuse: None,
+            blameless: None,
         }));
     }
 
@@ -590,12 +590,12 @@ impl ProxyCore {
             self.state,
             self.leases.len()
         );
-        let excuse = if death == Some(Death::JobProcess) {
-            Some(Excuse::JobDied)
+        let blameless = if death == Some(Death::JobProcess) {
+            Some(Blameless::JobDied)
         } else if self.unused_ticks >= Some(UNNEEDED_TICKS) {
-            Some(Excuse::Unneeded)
+            Some(Blameless::Unneeded)
         } else if self.is_outdated {
-            Some(Excuse::Outdated)
+            Some(Blameless::Outdated)
         } else {
             None
         };
@@ -611,7 +611,7 @@ impl ProxyCore {
             reason: Some(reason),
             joined,
             again,
-            excuse,
+            blameless,
         }));
     }
 
@@ -642,7 +642,7 @@ fn sendable(made: Made) -> Result<(Box<TestCase>, usize), LeaseResult> {
     let size = wire_size(&case);
     if size > MAX_CASE {
         let reason = format!("its command of {size} bytes is too long to be sent");
-        return Err(LeaseResult::Unable { reason });
+        return Err(LeaseResult::ExecutorError { reason });
     }
     Ok((case, size))
 }
@@ -699,11 +699,11 @@ fn lease_result(
         }
         RemoteEnding::Withdrawn if withdrawn => LeaseResult::Withdrawn,
         // Not `Withdrawn`: otherwise the peer would get the test again and again.
-        RemoteEnding::Withdrawn => LeaseResult::Unable {
+        RemoteEnding::Withdrawn => LeaseResult::ExecutorError {
             reason: "it returned the test".into(),
         },
-        RemoteEnding::Unable { .. } if withdrawn => LeaseResult::Withdrawn,
-        RemoteEnding::Unable { reason } => LeaseResult::Unable {
+        RemoteEnding::ExecutorError { .. } if withdrawn => LeaseResult::Withdrawn,
+        RemoteEnding::ExecutorError { reason } => LeaseResult::ExecutorError {
             reason: untrusted_text(reason, LONG),
         },
     }

@@ -43,7 +43,7 @@ pub(crate) use actor::{
     Distrust, JobInputs, JobTerms, ProxyEvent, ProxyEventKind, Scan, StopProxy,
 };
 pub(crate) use cases::CaseMaker;
-pub use core::{Effect, Excuse, Input, Made, PeerLimits, ProxyCore, ProxyEnd};
+pub use core::{Blameless, Effect, Input, Made, PeerLimits, ProxyCore, ProxyEnd};
 pub(crate) use dial::PortDialler;
 pub use dial::{CheckError, check_port};
 pub use gateway::{Gateway, GatewayError, GatewayEvent, GatewayJob};

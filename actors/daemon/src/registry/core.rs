@@ -13,13 +13,13 @@ use flotilla_messages::wire::Versions;
 use flotilla_net::discovery::OwnState;
 use flotilla_net::membership::{LinkFeedback, Peer, Why};
 use flotilla_net::trust::identity::AddressBook;
-use flotilla_net::trust::{Decision, Hearsay};
+use flotilla_net::trust::{Decision, IndirectState};
 
+use super::duplicate_keys::DuplicateKeys;
 use super::neighbours::Neighbours;
 use super::own_hint::OwnHint;
 use super::search::Search;
 use super::table::{PeerRecord, RegistryTable};
-use super::twins::Twins;
 use crate::status::{FULL_MESH, LinkReport};
 
 mod finding;
@@ -136,7 +136,7 @@ pub enum Effect {
     /// Tell the Status port whether the number of links is bounded from now on.
     Bound(bool),
     /// Ask trust which of these peers are [unconfirmed](flotilla_net::trust::TrustCore::unconfirmed).
-    Confirm(Vec<Hearsay>),
+    Confirm(Vec<IndirectState>),
     /// Send this to a neighbour.
     Tell(Fingerprint, HintMessage),
     /// If a person has named the host of this key, look it up again. Answered by [`Input::Located`], or not at all.
@@ -158,7 +158,7 @@ pub enum Effect {
 #[derive(Debug)]
 pub struct RegistryCore {
     table: RegistryTable,
-    twins: Twins,
+    duplicate_keys: DuplicateKeys,
     /// Whether too many keys are trusted to link to all.
     bounded: bool,
     neighbours: Neighbours,
@@ -176,7 +176,7 @@ impl RegistryCore {
     pub fn new(versions: Versions, state: OwnState, own_hint: OwnHint, seed: u64) -> Self {
         Self {
             table: RegistryTable::default(),
-            twins: Twins::default(),
+            duplicate_keys: DuplicateKeys::default(),
             bounded: false,
             neighbours: Neighbours::new(seed),
             search: Search::new(seed),
@@ -194,7 +194,7 @@ impl RegistryCore {
 
     /// The warnings about keys that were used in two places.
     pub fn warnings(&self) -> Vec<String> {
-        self.twins.warnings()
+        self.duplicate_keys.warnings()
     }
 
     /// The protocol versions spoken here.
@@ -227,7 +227,7 @@ impl RegistryCore {
             }
             Input::Decision(decision) => self.decided(now, decision, effects),
             Input::OwnKey { key, boot, address } => {
-                if self.twins.should_check(now, boot) {
+                if self.duplicate_keys.should_check(now, boot) {
                     effects.push(Effect::Dial {
                         key,
                         addresses: vec![address],
@@ -274,7 +274,7 @@ impl RegistryCore {
             Input::Tick => {
                 effects.extend(
                     self.neighbours
-                        .hearsay(now, &self.table)
+                        .indirect_state(now, &self.table)
                         .map(Effect::Confirm),
                 );
                 self.find(now, effects);
@@ -297,7 +297,7 @@ impl RegistryCore {
             // The handlers of the ports close its links.
             Decision::Distrusted(key) => {
                 self.release(now, key);
-                self.twins.distrusted(key);
+                self.duplicate_keys.distrusted(key);
                 self.stop_finding(now, key);
             }
             Decision::Issued(serial) => {
@@ -498,7 +498,9 @@ impl RegistryCore {
                 self.check(now, key, effects);
             }
             LinkReport::Hint { key, message } => self.hint_message(now, key, message, effects),
-            LinkReport::Twin(twin) => effects.extend(self.twins.note(now, twin).map(Effect::Warn)),
+            LinkReport::DuplicateKey(duplicate) => {
+                effects.extend(self.duplicate_keys.note(now, duplicate).map(Effect::Warn))
+            }
             LinkReport::Load { key, load } => {
                 self.table.change(now, key, |seen| seen.load = Some(load));
             }

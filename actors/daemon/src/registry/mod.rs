@@ -33,13 +33,13 @@ use crate::lifecycle::DaemonEvent;
 use crate::status::{self, LinkReport};
 
 mod core;
+mod duplicate_keys;
 mod neighbours;
 mod own_hint;
 mod search;
 mod table;
 #[cfg(test)]
 mod tests;
-mod twins;
 mod view;
 
 pub use core::{Effect, Input, RegistryCore};

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use flotilla_messages::Fingerprint;
 use flotilla_net::membership::retry_delay;
-use flotilla_net::trust::Hearsay;
+use flotilla_net::trust::IndirectState;
 
 use super::table::{PeerRecord, RegistryTable};
 use crate::status::{KEPT_DIALLED, MAX_DIALLED};
@@ -115,17 +115,21 @@ impl Neighbours {
     }
 
     /// Returns what is known of the candidates, if it is time to compare that with the statements.
-    pub fn hearsay(&mut self, now: Instant, table: &RegistryTable) -> Option<Vec<Hearsay>> {
+    pub fn indirect_state(
+        &mut self,
+        now: Instant,
+        table: &RegistryTable,
+    ) -> Option<Vec<IndirectState>> {
         self.next_look.take_if(|due| *due <= now)?;
-        let hearsay = |key| {
+        let indirect_state = |key| {
             let seen = table.get(&key)?;
-            Some(Hearsay {
+            Some(IndirectState {
                 key,
                 serial: seen.peer.as_ref()?.presence.serial,
                 has_accepted: seen.has_accepted(),
             })
         };
-        Some(self.ready(now).filter_map(hearsay).collect())
+        Some(self.ready(now).filter_map(indirect_state).collect())
     }
 
     /// Takes the result of that comparison. Each leads to one dial at most: one link may bring all that is missing, and

@@ -158,7 +158,7 @@ pub enum LinkReport {
         message: HintMessage,
     },
     /// A key is in use in two places.
-    Twin(Twin),
+    DuplicateKey(DuplicateKey),
     /// A peer reports its load.
     Load {
         /// The key of the peer.
@@ -170,7 +170,7 @@ pub enum LinkReport {
 
 /// A key that two daemons use at the same time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Twin {
+pub enum DuplicateKey {
     /// Two daemons have proved that they hold a peer's key.
     OfPeer {
         /// The key.
@@ -410,10 +410,12 @@ impl StatusCore {
         let stranger = live.stranger;
         // With the same boot, this daemon was led to dial itself.
         if key == self.own && live.hello.boot != self.boot {
-            effects.push(Effect::Report(LinkReport::Twin(Twin::Own {
-                host: live.address.ip().to_canonical(),
-                witness: None,
-            })));
+            effects.push(Effect::Report(LinkReport::DuplicateKey(
+                DuplicateKey::Own {
+                    host: live.address.ip().to_canonical(),
+                    witness: None,
+                },
+            )));
         }
         let dial = self
             .dials
@@ -529,11 +531,13 @@ impl StatusCore {
             }
             StatusMessage::Ping => self.send(link, StatusMessage::Pong, effects),
             StatusMessage::Pong => self.answered(link, key, effects),
-            StatusMessage::Twin(host) => {
-                effects.push(Effect::Report(LinkReport::Twin(Twin::Own {
-                    host,
-                    witness: Some(key),
-                })));
+            StatusMessage::DuplicateKey(host) => {
+                effects.push(Effect::Report(LinkReport::DuplicateKey(
+                    DuplicateKey::Own {
+                        host,
+                        witness: Some(key),
+                    },
+                )));
             }
             StatusMessage::Pairing(_) => {
                 self.end_link(link, "this link does not support pairing", effects);
@@ -622,20 +626,22 @@ impl StatusCore {
         live.ping = PingState::Answered;
         let boot = live.hello.boot;
         let host = live.address.ip().to_canonical();
-        let twin = self
+        let duplicate = self
             .links_to(key)
             .find(|(_, live)| live.ping == PingState::Answered && live.hello.boot != boot);
-        let Some((other_link, other)) = twin else {
+        let Some((other_link, other)) = duplicate else {
             return;
         };
         let other = other.address.ip().to_canonical();
-        effects.push(Effect::Report(LinkReport::Twin(Twin::OfPeer {
-            key,
-            hosts: [host.min(other), host.max(other)],
-        })));
+        effects.push(Effect::Report(LinkReport::DuplicateKey(
+            DuplicateKey::OfPeer {
+                key,
+                hosts: [host.min(other), host.max(other)],
+            },
+        )));
         // The two machines with one key may not hear each other.
-        self.send(link, StatusMessage::Twin(other), effects);
-        self.send(*other_link, StatusMessage::Twin(host), effects);
+        self.send(link, StatusMessage::DuplicateKey(other), effects);
+        self.send(*other_link, StatusMessage::DuplicateKey(host), effects);
     }
 
     /// Sends a message, unless the link is closing.

@@ -34,7 +34,7 @@ mod simulation;
 mod watching;
 
 pub use bounds::{FULL_MESH, KEPT_DIALLED, MAX_DIALLED};
-pub use core::{Effect, Input, LinkReport, StatusCore, Twin};
+pub use core::{DuplicateKey, Effect, Input, LinkReport, StatusCore};
 
 /// The actor that keeps the links between daemons.
 pub struct StatusHandler {

@@ -205,7 +205,7 @@ impl Network {
             Effect::Report(LinkReport::Shown { key, view }) => {
                 self.said[from][host(key)].view = Some(view);
             }
-            Effect::Report(odd @ (LinkReport::Twin(_) | LinkReport::Hint { .. })) => {
+            Effect::Report(odd @ (LinkReport::DuplicateKey(_) | LinkReport::Hint { .. })) => {
                 panic!("{odd:?}")
             }
             Effect::Trust(_)

@@ -242,14 +242,14 @@ impl WorkSession {
             });
         });
         let session = context.address();
-        let recalled = move |lease, case| {
-            session.do_send(Input::Recalled {
+        let reclaimed = move |lease, case| {
+            session.do_send(Input::SelectionSnapshot {
                 lease,
                 case: Box::new(case),
             });
         };
         let owner = JobOwner {
-            recalled: Box::new(recalled),
+            reclaimed: Box::new(reclaimed),
             ..owner
         };
         match JobProcess::start(&settings.job_process, &setup, owner) {
@@ -421,9 +421,9 @@ impl CoreActor for WorkSession {
                     job.withdraw(leases);
                 }
             }
-            Effect::Recall => {
+            Effect::Reclaim => {
                 if let Some(job) = &self.job {
-                    job.recall();
+                    job.reclaim();
                 }
             }
             Effect::Close(reason) => self.client.link.do_send(Close { reason }),
@@ -590,7 +590,9 @@ impl Failures {
                     LeaseResult::Failed(failed) => {
                         self.log(client, Some(&failed.name), &failed.reason);
                     }
-                    LeaseResult::Unable { reason } => self.log(client, name.as_ref(), reason),
+                    LeaseResult::ExecutorError { reason } => {
+                        self.log(client, name.as_ref(), reason)
+                    }
                     _ => {}
                 }
             }

@@ -85,7 +85,7 @@ pub enum Input {
         ending: LeaseResult,
     },
     /// The pool has given back a lease that it had not begun.
-    Recalled {
+    SelectionSnapshot {
         /// The client's number of the lease.
         lease: u64,
         /// The test of the lease.
@@ -138,7 +138,7 @@ pub enum Effect {
     /// End these leases, unless they have already ended.
     Withdraw(Vec<u64>),
     /// Take back from the pool the leases that it has not begun.
-    Recall,
+    Reclaim,
     /// Close the link in order.
     Close(Farewell),
     /// The session has ended. The reason reads well after "ended: ". Nothing follows.
@@ -352,7 +352,9 @@ impl Session {
             }
             (Input::Others(others), _) => self.others = others,
             (Input::Drain(on), _) => self.drain(on, effects),
-            (Input::Recalled { lease, case }, _) => self.recalled(now, lease, *case, effects),
+            (Input::SelectionSnapshot { lease, case }, _) => {
+                self.reclaimed(now, lease, *case, effects)
+            }
             (Input::Time, _) => self.time(now, effects),
             (Input::Started { lease, name }, SessionState::Working) => {
                 self.started(now, lease, name, effects);
@@ -598,7 +600,7 @@ impl Session {
                     effects.push(Effect::Run(Box::new(lease)));
                 }
             }
-            Allotment::Recall => effects.push(Effect::Recall),
+            Allotment::Reclaim => effects.push(Effect::Reclaim),
             Allotment::Share(share) => {
                 if mem::replace(&mut self.share, share) != share {
                     self.tell_credit(0, effects);
@@ -637,7 +639,7 @@ impl Session {
             if out.is_cut && judged.run.output.timed_out {
                 let seconds = self.patience.test.as_secs();
                 let reason = format!("the test took more than {seconds} s (work.max-test-seconds)");
-                self.answer(now, lease, RemoteEnding::Unable { reason }, effects);
+                self.answer(now, lease, RemoteEnding::ExecutorError { reason }, effects);
                 return;
             }
             // The job process reports a start a little late.
@@ -670,7 +672,7 @@ impl Session {
         self.running -= u16::from(out.queued.is_some());
         let text = match &ending {
             RemoteEnding::Judged(run) => run.size(),
-            RemoteEnding::Failed { reason, .. } | RemoteEnding::Unable { reason } => {
+            RemoteEnding::Failed { reason, .. } | RemoteEnding::ExecutorError { reason } => {
                 self.done.others += 1;
                 reason.len()
             }
@@ -789,13 +791,13 @@ impl Session {
             return;
         }
         if on {
-            effects.extend([Effect::Recall, Effect::Send(WorkMessage::Draining)]);
+            effects.extend([Effect::Reclaim, Effect::Send(WorkMessage::Draining)]);
         }
         self.tell_credit(0, effects);
     }
 
     /// Lets a lease that the pool has given back wait here again.
-    fn recalled(&mut self, now: Instant, lease: u64, case: TestCase, effects: &mut Vec<Effect>) {
+    fn reclaimed(&mut self, now: Instant, lease: u64, case: TestCase, effects: &mut Vec<Effect>) {
         let Some(out) = self.out.get(&lease) else {
             return;
         };
@@ -808,7 +810,7 @@ impl Session {
             case,
             keep_output: out.keep_output,
         });
-        effects.push(Effect::Demand(Demand::Recalled(lease)));
+        effects.push(Effect::Demand(Demand::SelectionSnapshot(lease)));
     }
 
     /// While draining, returns the leases that wait, and ends the session after the last result.

@@ -30,7 +30,7 @@ pub enum Demand {
     /// A lease has arrived.
     Waits(u64, Option<Exclusion>),
     /// A lease has come back from the job process, and waits again.
-    Recalled(u64),
+    SelectionSnapshot(u64),
     /// A lease is answered, whether it has run or not.
     Ended(u64),
 }
@@ -41,7 +41,7 @@ pub enum Allotment {
     /// Pass this lease to the job process.
     Start(u64),
     /// Take back the leases that wait in the job process.
-    Recall,
+    Reclaim,
     /// Who uses the machine now.
     Share(Share),
 }
@@ -234,7 +234,7 @@ impl Sharing {
                 }
                 job.excluding.push_back((lease, exclusion));
             }
-            Demand::Recalled(lease) => {
+            Demand::SelectionSnapshot(lease) => {
                 if job.held.remove(&lease) {
                     job.waiting.push_front(lease);
                 }
@@ -270,7 +270,7 @@ impl Sharing {
         for (link, job) in &mut self.jobs {
             if !is_alone && mem::take(&mut job.has_queue) {
                 log::debug!("recalling the queue of the job on {link:?}");
-                effects.push((*link, Allotment::Recall));
+                effects.push((*link, Allotment::Reclaim));
             }
         }
 
@@ -462,12 +462,12 @@ mod tests {
                     let to = (0..).find(|number| link(*number) == to).unwrap();
                     match allotment {
                         Allotment::Start(lease) => runs[to].queue.push_back(lease),
-                        Allotment::Recall => {
+                        Allotment::Reclaim => {
                             demands.extend(
                                 runs[to]
                                     .queue
                                     .drain(..)
-                                    .map(|lease| (to, Demand::Recalled(lease))),
+                                    .map(|lease| (to, Demand::SelectionSnapshot(lease))),
                             );
                         }
                         Allotment::Share(_) => {}
@@ -572,7 +572,7 @@ mod tests {
                     [Allotment::Start(lease)]
                 );
             }
-            assert_eq!(take(&mut sharing, other).last(), Some(&Allotment::Recall));
+            assert_eq!(take(&mut sharing, other).last(), Some(&Allotment::Reclaim));
         }
     }
 

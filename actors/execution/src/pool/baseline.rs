@@ -12,7 +12,7 @@ use flotilla_messages::{
 };
 use flotilla_os::PathExt;
 
-use crate::executor::BaselineTrial;
+use crate::executor::BaselineCheck;
 
 /// The file name that stands for the built-in shell in [`Baseline::engine`].
 pub const BUILTIN_ENGINE: &str = "";
@@ -28,15 +28,15 @@ pub(super) trait Rerun {
 
 /// The number of passing tests on which the baseline may still be tried.
 #[derive(Debug)]
-pub(super) struct TrialBudget(AtomicU32);
+pub(super) struct CheckBudget(AtomicU32);
 
-impl Default for TrialBudget {
+impl Default for CheckBudget {
     fn default() -> Self {
-        Self(Baseline::TRIALS.into())
+        Self(Baseline::MAX_CHECKS.into())
     }
 }
 
-impl TrialBudget {
+impl CheckBudget {
     /// Takes one trial. Returns false if none is left.
     fn claim(&self) -> bool {
         let one_less = |left: u32| left.checked_sub(1);
@@ -88,12 +88,12 @@ fn counterpart(baseline: &Baseline, root: &Path, case: &TestCase) -> Option<Test
 /// Runs a test that has just passed on the baseline, if that has yet to show that it can pass one.
 pub(super) fn try_on(
     baseline: &Baseline,
-    budget: &TrialBudget,
+    budget: &CheckBudget,
     root: &Path,
     case: &TestCase,
     rerun: &mut impl Rerun,
-) -> Option<BaselineTrial> {
-    if !baseline.excuses || budget.0.load(Ordering::Relaxed) == 0 {
+) -> Option<BaselineCheck> {
+    if !baseline.tolerates_failures || budget.0.load(Ordering::Relaxed) == 0 {
         return None;
     }
     let old = counterpart(baseline, root, case)?;
@@ -103,7 +103,7 @@ pub(super) fn try_on(
     let why = match rerun.run(&old) {
         Ok(Some(run)) if run.judgement.outcome == Outcome::Pass => {
             budget.0.store(0, Ordering::Relaxed);
-            return Some(BaselineTrial::Passed);
+            return Some(BaselineCheck::Passed);
         }
         Ok(Some(run)) if run.judgement.outcome != Outcome::Skip => last_words(&run),
         Err(error) => error.to_string(),
@@ -114,7 +114,7 @@ pub(super) fn try_on(
         }
     };
     let why = untrusted_text(why, SHORT);
-    Some(BaselineTrial::Failed(format!("{}: {why}", case.name)))
+    Some(BaselineCheck::Failed(format!("{}: {why}", case.name)))
 }
 
 /// Returns the reason of a failure with the last line of standard error, where a broken engine says what it lacks.
@@ -259,7 +259,7 @@ mod tests {
         let baseline = Baseline {
             dir: program.parent().unwrap().display().to_string(),
             engine: Some((BUILTIN_ENGINE.into(), name.into())),
-            excuses: true,
+            tolerates_failures: true,
         };
         let mut case = TestCase::for_tests("a");
         case.program = Program::Builtin;
@@ -275,7 +275,7 @@ mod tests {
         Baseline {
             dir: "/old".into(),
             engine: Some(("d8".into(), "d8.before".into())),
-            excuses: false,
+            tolerates_failures: false,
         }
     }
 
@@ -324,8 +324,8 @@ mod tests {
     #[test]
     fn a_baseline_is_tried_until_it_passes_but_five_times_at_most() {
         let (baseline, case) = existing();
-        for (exits, trials) in [(&[FAIL, PASS, PASS][..], 2), (&[FAIL; 9], 5)] {
-            let budget = TrialBudget::default();
+        for (exits, baseline_checks) in [(&[FAIL, PASS, PASS][..], 2), (&[FAIL; 9], 5)] {
+            let budget = CheckBudget::default();
             let root = Path::new("/r");
             // A trial that is stopped does not count.
             let stopped = &mut Script::new(&[], &[]);
@@ -333,7 +333,7 @@ mod tests {
 
             let script = &mut Script::new(exits, &[]);
             let tried = (0..9).filter_map(|_| try_on(&baseline, &budget, root, &case, script));
-            assert_eq!(tried.count(), trials);
+            assert_eq!(tried.count(), baseline_checks);
         }
     }
 }

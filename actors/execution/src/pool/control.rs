@@ -11,13 +11,13 @@ use std::time::Duration;
 use flotilla_messages::{CaseId, Cases, ExecSettings, OutputViewer, TestCase, Unrunnable};
 use flotilla_os::process::{Launcher, Orphans, PausedProcess, RunId, StopStage, StopSwitch};
 
-use super::baseline::TrialBudget;
+use super::baseline::CheckBudget;
 use super::client_paths::ClientPaths;
 use super::evidence::OomKills;
 use super::permits::Permits;
+use super::persistent::PersistentProcesses;
 use super::prerequisites::Setups;
-use super::prerequisites::Trials;
-use super::residents::Residents;
+use super::prerequisites::SmokeTests;
 use super::services::Services;
 use super::stacks::StackBudget;
 use crate::executor::{LeaseId, LeaseResult};
@@ -40,10 +40,10 @@ pub struct Setup {
     /// The directory of files that are put together for tests; created for the first such file.
     pub scratch: PathBuf,
     /// The client's paths, if the tests are from another machine. A program that this machine lacks is then
-    /// [`Unable`](LeaseResult::Unable), not a failure.
+    /// [`ExecutorError`](LeaseResult::ExecutorError), not a failure.
     pub client: Option<ClientPaths>,
     /// Gets the reason why an engine cannot run any test. The run should end then.
-    pub trial_failed: Arc<dyn Fn(String) + Send + Sync>,
+    pub smoke_test_failed: Arc<dyn Fn(String) + Send + Sync>,
     /// Shows what tests print at once.
     pub viewer: Option<Arc<dyn OutputViewer>>,
     /// The permits from this machine's daemon, if tests need them.
@@ -65,7 +65,7 @@ impl Setup {
             orphans: None,
             scratch,
             client: None,
-            trial_failed: Arc::new(|_| ()),
+            smoke_test_failed: Arc::new(|_| ()),
             viewer: None,
             permits: None,
             isolates_serial: false,
@@ -78,18 +78,18 @@ impl Setup {
 pub struct Control {
     pub(super) setup: Setup,
     /// The trials of the run's engines.
-    pub(super) trials: Trials,
+    pub(super) smoke_tests: SmokeTests,
     /// The setup commands of the run's tests.
     pub(super) setups: Setups,
     /// The services of the run's tests.
     pub(super) services: Services,
     /// The fork servers of the built-in shell.
-    pub(super) servers: Residents,
+    pub(super) servers: PersistentProcesses,
     /// The warm engines.
-    pub(super) engines: Residents,
+    pub(super) engines: PersistentProcesses,
     pub(super) oom_kills: OomKills,
     pub(super) stacks: StackBudget,
-    pub(super) baseline_trials: TrialBudget,
+    pub(super) baseline_checks: CheckBudget,
     /// One stop switch per thread.
     switches: Vec<StopSwitch>,
     state: Mutex<ControlState>,
@@ -121,16 +121,18 @@ impl Control {
     pub fn new(threads: NonZeroUsize, setup: Setup) -> io::Result<Self> {
         let switch = |_| Ok(StopSwitch::new()?.viewed_by(setup.viewer.clone()));
         let switches = (0..threads.get()).map(switch).collect::<io::Result<_>>()?;
-        let report = Arc::clone(&setup.trial_failed);
+        let report = Arc::clone(&setup.smoke_test_failed);
         Ok(Self {
-            trials: Trials::new(setup.exec.trials.clone(), move |reason| report(reason)),
+            smoke_tests: SmokeTests::new(setup.exec.smoke_tests.clone(), move |reason| {
+                report(reason)
+            }),
             stacks: StackBudget::new(setup.exec.stacks),
-            baseline_trials: TrialBudget::default(),
+            baseline_checks: CheckBudget::default(),
             setup,
             setups: Setups::default(),
             services: Services::default(),
-            servers: Residents::default(),
-            engines: Residents::default(),
+            servers: PersistentProcesses::default(),
+            engines: PersistentProcesses::default(),
             oom_kills: OomKills::from_now(),
             switches,
             state: Mutex::default(),
@@ -225,7 +227,7 @@ impl Control {
     }
 
     /// Removes the leases that no thread has taken, and returns them in order. The pool does not answer them.
-    pub fn recall(&self) -> Vec<LeaseId> {
+    pub fn reclaim(&self) -> Vec<LeaseId> {
         let mut state = self.state();
         let leases: Vec<_> = state.waiting.drain(..).map(|test| test.lease).collect();
         for lease in &leases {
@@ -280,12 +282,12 @@ impl Control {
     /// Ends resident processes, and those that outlived their tests. Must be called when no test is running. Returns
     /// whether nothing is left.
     pub fn end_orphans(&self) -> bool {
-        self.end_residents();
+        self.end_persistent_processes();
         self.setup.orphans.as_ref().is_none_or(Orphans::end_all)
     }
 
     /// Ends the services, and the fork servers and warm engines that run no test.
-    pub fn end_residents(&self) {
+    pub fn end_persistent_processes(&self) {
         self.services.end();
         self.servers.end();
         self.engines.end();

@@ -25,8 +25,8 @@ mod evidence;
 mod launch;
 mod once_map;
 mod permits;
+mod persistent;
 mod prerequisites;
-mod residents;
 mod runner;
 mod scratch_dir;
 mod services;
@@ -39,7 +39,7 @@ pub use self::debugging::{DebuggingError, debug};
 pub use self::evidence::{ExpectedFileError, RunEvidence, expected_output};
 pub use self::launch::{Site, TestLaunch};
 pub use self::permits::{Permit, Permits};
-pub use self::prerequisites::{SetupError, trial_failure};
+pub use self::prerequisites::{SetupError, smoke_test_failure};
 pub use self::runner::{EventSink, ProcessRunner};
 pub use self::scratch_dir::{NAME as COMPILED_NAME, ScratchDir, read_tree_file};
 

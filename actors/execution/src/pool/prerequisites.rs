@@ -8,7 +8,7 @@ use flotilla_judge::check_driver;
 use flotilla_messages::judge::END_MARK;
 use flotilla_messages::untrusted::LONG;
 use flotilla_messages::{
-    Output, SetupCommand, TestCase, Trial, TrialKind, shell_words, untrusted_lines,
+    Output, SetupCommand, SmokeTest, SmokeTestKind, TestCase, shell_words, untrusted_lines,
 };
 use flotilla_os::lock;
 use flotilla_os::process::ProcessError;
@@ -16,21 +16,24 @@ use flotilla_os::process::ProcessError;
 use super::once_map::OnceMap;
 
 /// The trials of a run's engines. Each runs once, under the conditions of the first test of its engine that ends.
-pub(super) struct Trials {
+pub(super) struct SmokeTests {
     /// Each trial, and whether it has passed, once that is known.
-    trials: Vec<(Trial, Mutex<Option<bool>>)>,
+    smoke_tests: Vec<(SmokeTest, Mutex<Option<bool>>)>,
     report: Box<dyn Fn(String) + Send + Sync>,
 }
 
-impl Trials {
+impl SmokeTests {
     /// Creates the trials of a run. `report` is told why an engine cannot run any test; the run should end then.
-    pub(super) fn new(trials: Vec<Trial>, report: impl Fn(String) + Send + Sync + 'static) -> Self {
-        let trials = trials
+    pub(super) fn new(
+        smoke_tests: Vec<SmokeTest>,
+        report: impl Fn(String) + Send + Sync + 'static,
+    ) -> Self {
+        let smoke_tests = smoke_tests
             .into_iter()
-            .map(|trial| (trial, Mutex::new(None)))
+            .map(|smoke_test| (smoke_test, Mutex::new(None)))
             .collect();
         Self {
-            trials,
+            smoke_tests,
             report: Box::new(report),
         }
     }
@@ -42,18 +45,17 @@ impl Trials {
         case: &TestCase,
         mut run: impl FnMut(&TestCase) -> Result<Option<Output>, Box<dyn Error>>,
     ) -> bool {
-        for (trial, passed) in &self.trials {
-            if trial.program != case.program {
+        for (smoke_test, passed) in &self.smoke_tests {
+            if smoke_test.program != case.program {
                 continue;
             }
             let mut passed = lock(passed);
             if passed.is_none() {
-                let failure = match run(&trial.beside(case)) {
+                let failure = match run(&smoke_test.beside(case)) {
                     // The next test tries again.
                     Ok(None) => return false,
-                    Ok(Some(output)) => {
-                        trial_failure(trial, &output).map(|why| format!("{}: {why}", trial.failure))
-                    }
+                    Ok(Some(output)) => smoke_test_failure(smoke_test, &output)
+                        .map(|why| format!("{}: {why}", smoke_test.failure)),
                     Err(error) => Some(format!("cannot try the engine: {error}")),
                 };
                 *passed = Some(failure.is_none());
@@ -70,25 +72,25 @@ impl Trials {
 }
 
 /// Why a trial has failed, if it has: preferably in the program's own words.
-pub fn trial_failure(trial: &Trial, output: &Output) -> Option<String> {
+pub fn smoke_test_failure(smoke_test: &SmokeTest, output: &Output) -> Option<String> {
     let texts = [&output.stderr, &output.stdout].map(|stream| stream.text().trim().to_owned());
     let said = texts
         .iter()
         .find(|text| !text.is_empty() && *text != END_MARK);
     let said = said.map(|text| untrusted_lines(text, LONG));
     let is_mark = |line: &str| line.ends_with(END_MARK);
-    let what = match (trial.kind, output.exit.success()) {
-        (TrialKind::Subtests, _) => {
+    let what = match (smoke_test.kind, output.exit.success()) {
+        (SmokeTestKind::Subtests, _) => {
             return check_driver(output).err().map(|error| error.to_string());
         }
         _ if output.timed_out => "a script of one line timed out",
-        (TrialKind::Fails, true) => "it exits with 0 after an uncaught exception",
-        (TrialKind::Fails, false) => return None,
-        (TrialKind::Passes, true) if output.stdout.text().lines().any(is_mark) => return None,
-        (TrialKind::Passes, true) => {
+        (SmokeTestKind::Fails, true) => "it exits with 0 after an uncaught exception",
+        (SmokeTestKind::Fails, false) => return None,
+        (SmokeTestKind::Passes, true) if output.stdout.text().lines().any(is_mark) => return None,
+        (SmokeTestKind::Passes, true) => {
             "it ended with exit code 0, but did not run a script that calls print()"
         }
-        (TrialKind::Passes, false) => {
+        (SmokeTestKind::Passes, false) => {
             return said.or_else(|| Some(format!("it ended with {}", output.exit)));
         }
     };
@@ -205,34 +207,35 @@ mod tests {
     fn tried(ends: Vec<Result<Option<Output>, Box<dyn Error>>>) -> (Vec<bool>, Vec<String>) {
         let case = TestCase::for_tests("a");
         let program = case.program.clone();
-        let trial = Trial {
+        let smoke_test = SmokeTest {
             program,
             args: Vec::new(),
             recipe: Recipe::default(),
-            kind: TrialKind::Passes,
+            kind: SmokeTestKind::Passes,
             failure: "it does not load".into(),
         };
         let (report, reports) = mpsc::channel();
-        let trials = Trials::new(vec![trial], move |reason| report.send(reason).unwrap());
+        let smoke_tests =
+            SmokeTests::new(vec![smoke_test], move |reason| report.send(reason).unwrap());
         let answers = ends
             .into_iter()
             .map(|end| {
                 let mut end = Some(end);
-                trials.confirm(&case, |_| end.take().unwrap())
+                smoke_tests.confirm(&case, |_| end.take().unwrap())
             })
             .collect();
         (answers, reports.try_iter().collect())
     }
 
     #[test]
-    fn a_trial_runs_until_it_has_a_result() {
+    fn a_smoke_test_runs_until_it_has_a_result() {
         let fine = ended(Exit::Code(0), "noise\nTest262:End\r\n");
         let ends = vec![Ok(None), Ok(Some(fine)), Err("it ran again".into())];
         assert_eq!(tried(ends), (vec![false, true, true], Vec::new()));
     }
 
     #[test]
-    fn an_engine_that_fails_its_trial_is_reported_once_with_the_reason() {
+    fn an_engine_that_fails_its_smoke_test_is_reported_once_with_the_reason() {
         for (end, reason) in [
             (
                 Ok(ended(Exit::Code(1), "host.js:1: no\n\n")),
@@ -255,8 +258,8 @@ mod tests {
             ),
         ] {
             let end: Result<Output, String> = end;
-            let trial = || end.clone().map(Some).map_err(Box::from);
-            let (answers, reports) = tried([trial(), trial()].into());
+            let smoke_test = || end.clone().map(Some).map_err(Box::from);
+            let (answers, reports) = tried([smoke_test(), smoke_test()].into());
             assert_eq!((answers, reports.len()), (vec![false; 2], 1));
             assert!(
                 reports[0].starts_with(&format!("it does not load: {reason}")),

@@ -116,7 +116,7 @@ impl ProcessRunner {
                 Ok(tools) => tools,
                 Err(error) => {
                     let reason = format!("cannot prepare for running processes: {error}");
-                    return LeaseResult::Unable { reason };
+                    return LeaseResult::ExecutorError { reason };
                 }
             };
             let case = match test.into_case() {
@@ -126,8 +126,8 @@ impl ProcessRunner {
                 }
             };
             let attempt = Attempt {
-                baseline_tried: &|trial| {
-                    let kind = ExecutorEventKind::BaselineTried(trial);
+                baseline_tried: &|smoke_test| {
+                    let kind = ExecutorEventKind::BaselineTried(smoke_test);
                     answers(ExecutorEvent { executor, kind });
                 },
                 control: &control,

@@ -61,7 +61,7 @@ impl Policy {
 
 /// What is known of a peer without a link, apart from statements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Hearsay {
+pub struct IndirectState {
     /// The key of the peer.
     pub key: Fingerprint,
     /// The serial of its statement, as it has announced it.
@@ -698,7 +698,7 @@ impl TrustCore {
 
     /// Returns those trusted peers whose announced statement is missing, or of which nothing says that they trust this
     /// machine. Each comes with the length of its chain.
-    pub fn unconfirmed(&self, now: u64, peers: &[Hearsay]) -> Vec<(u32, Fingerprint)> {
+    pub fn unconfirmed(&self, now: u64, peers: &[IndirectState]) -> Vec<(u32, Fingerprint)> {
         let trusting = self.trusting_keys(now);
         let unconfirmed = peers.iter().filter(|peer| {
             let is_missing = self

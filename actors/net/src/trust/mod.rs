@@ -31,7 +31,7 @@ mod simulation;
 mod standing;
 mod store;
 
-pub use core::Hearsay;
+pub use core::IndirectState;
 pub use core::Policy;
 pub use core::{Input, MAX_STRANGERS, MAX_TRUSTED, RENEWAL, State, TrustCore};
 pub use effect::Refusal;

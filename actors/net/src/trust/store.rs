@@ -15,7 +15,7 @@ use flotilla_runtime::rate_limit::{RateLimit, StrangerLog};
 use flotilla_runtime::{Timed, Timer, Watched, reactor_now, run_later};
 use serde_bytes::ByteBuf;
 
-use super::core::{Hearsay, Input, MAX_TRUSTED};
+use super::core::{IndirectState, Input, MAX_TRUSTED};
 use super::effect::{Effect, Refusal, TrustOrder};
 use super::identity::HomeError;
 use super::ledger::{Handled, Ledger};
@@ -142,7 +142,7 @@ pub struct GetStatements(pub Vec<Fingerprint>);
 /// Requests what [`TrustCore::unconfirmed`](super::TrustCore::unconfirmed) says about these peers.
 #[derive(Message)]
 #[rtype(result = "Vec<(u32, Fingerprint)>")]
-pub struct GetUnconfirmed(pub Vec<Hearsay>);
+pub struct GetUnconfirmed(pub Vec<IndirectState>);
 
 /// Requests the state of trust of every known key.
 #[derive(Message)]

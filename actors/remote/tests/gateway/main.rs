@@ -150,7 +150,7 @@ impl Site {
 
     async fn unable(&mut self, case: TestCase) -> String {
         match self.run(case).await {
-            Ok(RemoteEnding::Unable { reason }) => reason,
+            Ok(RemoteEnding::ExecutorError { reason }) => reason,
             other => panic!("{other:?}"),
         }
     }

@@ -45,9 +45,9 @@ pub struct JobOwner {
     /// Gets the events of an executor: `Ready` once tests can run, those of the leases, and at last `Lost` or `Died`.
     pub events: Box<dyn Fn(ExecutorEventKind)>,
     /// Gets the reason why an engine has failed its trial.
-    pub trial_failed: Box<dyn Fn(String)>,
-    /// Gets the number and the case of each lease that [`JobProcess::recall`] brings back, the last one first.
-    pub recalled: Box<dyn Fn(u64, TestCase)>,
+    pub smoke_test_failed: Box<dyn Fn(String)>,
+    /// Gets the number and the case of each lease that [`JobProcess::reclaim`] brings back, the last one first.
+    pub reclaimed: Box<dyn Fn(u64, TestCase)>,
     /// Shows what tests print, if [`JobSetup::viewed`] is set.
     pub viewer: Option<Arc<dyn OutputViewer>>,
 }
@@ -56,11 +56,11 @@ impl JobOwner {
     /// Returns an owner without a viewer, for which a failed trial is the loss of the executor.
     pub fn new(events: impl Fn(ExecutorEventKind) + Clone + 'static) -> Self {
         let lose = events.clone();
-        let trial_failed = Box::new(move |reason| lose(ExecutorEventKind::Lost { reason }));
+        let smoke_test_failed = Box::new(move |reason| lose(ExecutorEventKind::Lost { reason }));
         Self {
             events: Box::new(events),
-            trial_failed,
-            recalled: Box::new(|_, _| ()),
+            smoke_test_failed,
+            reclaimed: Box::new(|_, _| ()),
             viewer: None,
         }
     }
@@ -194,7 +194,8 @@ impl JobProcess {
         }
         if let Err(error) = sent {
             let reason = error.to_string();
-            self.shared.finish(id, RemoteEnding::Unable { reason });
+            self.shared
+                .finish(id, RemoteEnding::ExecutorError { reason });
         }
     }
 
@@ -203,9 +204,9 @@ impl JobProcess {
         self.order(&JobOrder::Withdraw(leases));
     }
 
-    /// Takes back the leases that wait for a thread, see [`JobOwner::recalled`]. Running tests go on.
-    pub fn recall(&self) {
-        self.order(&JobOrder::Recall);
+    /// Takes back the leases that wait for a thread, see [`JobOwner::reclaimed`]. Running tests go on.
+    pub fn reclaim(&self) {
+        self.order(&JobOrder::Reclaim);
     }
 
     /// Ends all running tests, by SIGKILL or by SIGTERM first; no more are begun.
@@ -306,8 +307,8 @@ impl JobChannel {
     fn handle(&self, event: JobEvent, ready: &mut Option<ExecutorEventKind>) {
         let JobOwner {
             events,
-            trial_failed,
-            recalled,
+            smoke_test_failed,
+            reclaimed,
             viewer,
         } = &self.owner;
         match event {
@@ -338,12 +339,12 @@ impl JobChannel {
                 }
                 self.finish(lease, *ending);
             }
-            JobEvent::Recalled(leases) => {
+            JobEvent::SelectionSnapshot(leases) => {
                 for lease in leases.into_iter().rev() {
                     if let Entry::Occupied(open) = self.open.borrow_mut().entry(lease)
                         && let (_, false) = open.get()
                     {
-                        recalled(lease, open.remove().0);
+                        reclaimed(lease, open.remove().0);
                     }
                 }
             }
@@ -352,7 +353,7 @@ impl JobChannel {
                 viewer.iter().for_each(|viewer| viewer.prints(to, &bytes));
             }
             JobEvent::OutputEnds => viewer.iter().for_each(|viewer| viewer.ends()),
-            JobEvent::TrialFailed(reason) => trial_failed(reason),
+            JobEvent::SmokeTestFailed(reason) => smoke_test_failed(reason),
             JobEvent::Answer(outputs) => {
                 if let Some(asking) = self.asking.take() {
                     let _ = asking.send(outputs);

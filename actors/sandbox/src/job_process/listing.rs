@@ -34,7 +34,7 @@ pub fn list_confined(
     let reason = match result? {
         LeaseResult::Judged(judged) => return Ok(judged.run.output.into()),
         LeaseResult::Failed(failed) => failed.reason,
-        LeaseResult::Unable { reason } | LeaseResult::Unsent { reason } => reason,
+        LeaseResult::ExecutorError { reason } | LeaseResult::Unsent { reason } => reason,
         LeaseResult::Withdrawn => "it was stopped".into(),
     };
     Err(JobProcessError::Failed(reason))

@@ -145,7 +145,7 @@ enum JobOrder {
     },
     Withdraw(Vec<u64>),
     /// Give back the leases that wait for a thread.
-    Recall,
+    Reclaim,
     /// End all tests, and start no more.
     Stop {
         kill: bool,
@@ -169,14 +169,14 @@ enum JobEvent {
         ending: Box<RemoteEnding>,
         started: Option<SystemTime>,
     },
-    /// The answer to `Recall`. These leases get no result.
-    Recalled(Vec<u64>),
+    /// The answer to `Reclaim`. These leases get no result.
+    SelectionSnapshot(Vec<u64>),
     /// This event and the next two are calls of the owner's viewer.
     OutputStarts(TestName),
     Printed(PrintedTo, ByteBuf),
     OutputEnds,
     /// An engine cannot run any test, for this reason.
-    TrialFailed(String),
+    SmokeTestFailed(String),
     /// The answer to `ShowOutputs`, and without outputs to `Pause`.
     Answer(Vec<(CaseId, Vec<u8>)>),
 }

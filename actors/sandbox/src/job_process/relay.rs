@@ -45,7 +45,7 @@ pub(super) fn serve(setup: JobSetup, orders: File) -> io::Result<()> {
         jobs: setup.jobs.get(),
         unsent: Notify::new(),
     });
-    let for_trials = Arc::clone(&outbox);
+    let for_smoke_tests = Arc::clone(&outbox);
     let mut review: Option<Review> = None;
     if let Some(limits) = setup.limits
         && let Some(dir) = setup.confinement.write.first().cloned()
@@ -71,7 +71,9 @@ pub(super) fn serve(setup: JobSetup, orders: File) -> io::Result<()> {
         permits: None,
         isolates_serial: false,
         review,
-        trial_failed: Arc::new(move |reason| for_trials.send(&JobEvent::TrialFailed(reason))),
+        smoke_test_failed: Arc::new(move |reason| {
+            for_smoke_tests.send(&JobEvent::SmokeTestFailed(reason))
+        }),
         viewer: setup
             .viewed
             .then(|| Arc::clone(&outbox) as Arc<dyn OutputViewer>),
@@ -97,7 +99,7 @@ fn blame_full_disk(result: &mut LeaseResult, dir: &OsStr, keep_free: u64) {
         && let Some(disk) = DiskSpace::measure(dir, keep_free)
         && disk.free < disk.floor.max(1)
     {
-        *result = LeaseResult::Unable {
+        *result = LeaseResult::ExecutorError {
             reason: Excess::FreeDisk(disk.floor.max(1)).to_string(),
         };
     }
@@ -139,12 +141,12 @@ fn follow_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
             JobOrder::Withdraw(leases) => {
                 control.withdraw(&Vec::from_iter(leases.into_iter().map(LeaseId)));
             }
-            JobOrder::Recall => {
-                let leases: Vec<_> = control.recall().into_iter().map(|lease| lease.0).collect();
+            JobOrder::Reclaim => {
+                let leases: Vec<_> = control.reclaim().into_iter().map(|lease| lease.0).collect();
                 for lease in &leases {
                     outbox.state().open.remove(lease);
                 }
-                outbox.send(&JobEvent::Recalled(leases));
+                outbox.send(&JobEvent::SelectionSnapshot(leases));
             }
             JobOrder::Stop { kill } => control.stop(kill),
             JobOrder::Pause => {
@@ -160,7 +162,7 @@ fn follow_orders(orders: File, pool: &PoolThreads, outbox: &Outbox) {
     drop(paused);
     control.stop(true);
     control.await_idle(KILL_TIMEOUT);
-    control.end_residents();
+    control.end_persistent_processes();
 }
 
 /// The pipe to the owner, for all threads.
@@ -243,7 +245,7 @@ impl OutboxState {
             ending: Box::new(ending),
             started,
         }) {
-            let ending = Box::new(RemoteEnding::Unable {
+            let ending = Box::new(RemoteEnding::ExecutorError {
                 reason: format!("cannot send the result: {error}"),
             });
             let _ = self.push(&JobEvent::Finished {

@@ -28,7 +28,7 @@ enum Manner {
     /// All its tests fail.
     Failing,
     /// The peer cannot run any test.
-    Unable,
+    ExecutorError,
 }
 
 struct Peer {
@@ -59,7 +59,7 @@ impl Peer {
         self.tell(started(lease, case.name.clone()));
         let ending = match self.manner {
             Manner::Silent => return,
-            Manner::Unable => LeaseResult::Unable {
+            Manner::ExecutorError => LeaseResult::ExecutorError {
                 reason: "no space left on device".into(),
             },
             Manner::Failing => {
@@ -216,7 +216,7 @@ fn a_peer_on_which_everything_fails_is_found_out() {
 #[test]
 fn a_peer_that_can_run_nothing_is_left_out() {
     check(
-        Manner::Unable,
+        Manner::ExecutorError,
         Some("bob gets no more tests: no space left on device"),
     );
 }
@@ -234,7 +234,7 @@ impl Handler<Order> for Helpless {
     fn handle(&mut self, order: Order, _: &mut Self::Context) {
         if let Order::Assign(leases) = order {
             for lease in leases {
-                let ending = LeaseResult::Unable {
+                let ending = LeaseResult::ExecutorError {
                     reason: "no space left on device".into(),
                 };
                 let what = ExecutorEventKind::Finished {

@@ -191,7 +191,7 @@ impl AggregatorCore {
             && !report
                 .case
                 .as_ref()
-                .is_some_and(|case| case.excuses(report.outcome))
+                .is_some_and(|case| case.tolerates_outcome(report.outcome))
             && !self.policy.keep_passing_output
             && let Some(output) = &mut report.output
         {
@@ -272,7 +272,9 @@ fn report(
             refuted,
             earlier,
         }),
-        LeaseResult::Withdrawn | LeaseResult::Unable { .. } | LeaseResult::Unsent { .. } => None,
+        LeaseResult::Withdrawn | LeaseResult::ExecutorError { .. } | LeaseResult::Unsent { .. } => {
+            None
+        }
     }
 }
 
@@ -686,7 +688,7 @@ mod tests {
             verdict(
                 &mut core,
                 1,
-                LeaseResult::Unable {
+                LeaseResult::ExecutorError {
                     reason: "disk full".into()
                 }
             ),

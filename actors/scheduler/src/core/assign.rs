@@ -219,7 +219,7 @@ impl SchedulerCore {
     fn next_refused(&mut self, now: Instant, executor: ExecutorId) -> Option<Index> {
         let may = |index: Index| {
             self.is_allowed(executor, index)
-                && !self.was_unable_to(executor, index)
+                && !self.has_failed_to_run(executor, index)
                 && self.may_risk(now, executor, index)
         };
         let index = self.refusals.first(may)?;

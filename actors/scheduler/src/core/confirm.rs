@@ -214,7 +214,7 @@ impl SchedulerCore {
             }
             // The peer may lack what the test needs, and a skip would leave the run green.
             Class::Skipped if runs_locally => Some(Confirmer::ThisMachine),
-            Class::Expected if runs_locally && self.excuses.recall(attempt) => {
+            Class::Expected if runs_locally && self.baseline_ok.reclaim(attempt) => {
                 return Some(Purpose::TryBaseline);
             }
             _ if attempt.is_cached() => None,
@@ -306,7 +306,7 @@ impl SchedulerCore {
     pub(super) fn can_run(&self, id: ExecutorId, executor: &Executor, index: Index) -> bool {
         executor.credit > 0
             && executor.fits(self.table.constraint(index))
-            && !self.was_unable_to(id, index)
+            && !self.has_failed_to_run(id, index)
             && !self.needs_isolation(id, index)
     }
 
@@ -464,7 +464,7 @@ impl SchedulerCore {
         self.count_result(index, counts, refuted, effects);
         for (peer, denial) in overruled {
             match denial {
-                Some(error) => self.excuse(&peer, error, effects),
+                Some(error) => self.tolerate(&peer, error, effects),
                 None => self.overrule(&peer, effects),
             }
         }
@@ -590,7 +590,7 @@ impl SchedulerCore {
     }
 
     /// Handles a test that failed only on a peer, with an error that confinement causes. The peer stays in the run.
-    fn excuse(&mut self, peer: &str, error: &str, effects: &mut Vec<Effect>) {
+    fn tolerate(&mut self, peer: &str, error: &str, effects: &mut Vec<Effect>) {
         if !std::mem::replace(&mut self.trust.of(peer).confines, true) {
             effects.push(Effect::notice(format!(
                 "a test got {error} on {peer} only: {PEERS_CONFINE}"

@@ -3,7 +3,7 @@
 use flotilla_execution::executor::{ExecutorEvent, ExecutorId, Lease, LeaseId};
 use flotilla_messages::{Entry, EventKind, Place, StopReason};
 
-use super::unable::Candidates;
+use super::executor_errors::Candidates;
 use crate::aggregator::AggregatorMsg;
 
 /// An input of the core.

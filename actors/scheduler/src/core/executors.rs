@@ -192,7 +192,7 @@ pub(super) struct Executor {
     /// Number of all answers.
     answered: usize,
     /// Number of consecutive leases that ended as unable.
-    pub(super) unable: u32,
+    pub(super) executor_errors: u32,
     /// The work that it has done, in typical tests, and the seconds that it was busy.
     work: f64,
     busy: f64,
@@ -226,7 +226,7 @@ impl Executor {
             last_peak: 0,
             answers_in_window: 0,
             answered: 0,
-            unable: 0,
+            executor_errors: 0,
             work: 0.0,
             busy: 0.0,
             busy_since: None,

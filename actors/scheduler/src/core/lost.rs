@@ -192,7 +192,7 @@ impl SchedulerCore {
             executor.is_usable()
                 && executor.fits(self.table.constraint(index))
                 && !self.strikes.died_on(index, &executor.place)
-                && !self.was_unable_to(id, index)
+                && !self.has_failed_to_run(id, index)
         };
         let Some(executor) = self
             .executors

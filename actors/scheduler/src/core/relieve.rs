@@ -286,7 +286,7 @@ impl SchedulerCore {
 
     fn may_run(&self, id: ExecutorId, index: Index) -> bool {
         self.is_allowed(id, index)
-            && !self.was_unable_to(id, index)
+            && !self.has_failed_to_run(id, index)
             && !self.needs_isolation(id, index)
     }
 

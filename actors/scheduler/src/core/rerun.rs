@@ -43,7 +43,7 @@ impl SchedulerCore {
         refuted: Option<Box<Attempt>>,
         effects: &mut Vec<Effect>,
     ) {
-        let is_final = attempt.as_expected() || self.excuses.covers(&attempt);
+        let is_final = attempt.as_expected() || self.baseline_ok.covers(&attempt);
         if self.reruns.is_inconclusive(index, &attempt, is_final) {
             self.end_reruns_of(index, effects);
             return;

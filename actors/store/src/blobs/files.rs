@@ -18,9 +18,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use flotilla_messages::inputs::{Digest, MAX_PACK_SIZE, Pack, Unpacked};
+use flotilla_os::checksummed::{Magic, array, take};
 use flotilla_os::files::FileStamp;
 use flotilla_os::is_damage;
-use flotilla_os::sealed::{Magic, array, take};
 use rayon::prelude::*;
 
 use super::ledger::Unit;

@@ -7,8 +7,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::inputs::Digest;
+use flotilla_os::checksummed::{self, Magic};
 use flotilla_os::files::{FileStamp, FileSystem};
-use flotilla_os::sealed::{self, Magic};
 use flotilla_os::unix_nanos;
 
 const MAGIC: Magic = *b"FLSTAT\0\x01";
@@ -48,7 +48,7 @@ impl StatCache {
     /// Reads the cache from a file. It is empty if the file does not exist or is damaged, which is logged as a warning.
     pub fn load(path: impl Into<PathBuf>) -> Self {
         let path = path.into();
-        let body = sealed::read(&path, &MAGIC).unwrap_or_default();
+        let body = checksummed::read(&path, &MAGIC).unwrap_or_default();
         let (records, _) = body.as_chunks::<RECORD_SIZE>();
         let records = records.iter().filter_map(|bytes| read(bytes)).collect();
         Self {
@@ -67,7 +67,7 @@ impl StatCache {
             return Ok(());
         }
         let body: Vec<_> = self.records.iter().flat_map(write).collect();
-        sealed::write(&self.path, &MAGIC, &body).map_err(|source| SaveError {
+        checksummed::write(&self.path, &MAGIC, &body).map_err(|source| SaveError {
             path: self.path.clone(),
             source,
         })?;
@@ -151,12 +151,12 @@ fn write(record: &StatRecord) -> Vec<u8> {
 
 fn read(mut bytes: &[u8]) -> Option<StatRecord> {
     let body = &mut bytes;
-    let mut number = || sealed::array(body).map(u64::from_be_bytes);
+    let mut number = || checksummed::array(body).map(u64::from_be_bytes);
     let [device, inode, size] = [number()?, number()?, number()?];
     let [modified, changed] = [number()?.cast_signed(), number()?.cast_signed()];
-    let mode = u32::from_be_bytes(sealed::array(body)?);
-    let day = u32::from_be_bytes(sealed::array(body)?);
-    let digest = Digest(sealed::array(body)?);
+    let mode = u32::from_be_bytes(checksummed::array(body)?);
+    let day = u32::from_be_bytes(checksummed::array(body)?);
+    let digest = Digest(checksummed::array(body)?);
     Some(StatRecord {
         stat: FileStamp {
             device,

@@ -42,7 +42,7 @@ use std::time::{Duration, SystemTime};
 
 use flotilla_messages::Fingerprint;
 use flotilla_messages::inputs::{Digest, Survey, SurveyError};
-use flotilla_os::sealed::{self, Magic};
+use flotilla_os::checksummed::{self, Magic};
 use rustix::fs::{Mode, Timespec, Timestamps, UTIME_NOW};
 use rustix::io::Errno;
 
@@ -361,7 +361,9 @@ impl FoundWorkspace {
 
 fn size(dir: &Path) -> Option<u64> {
     Some(u64::from_be_bytes(
-        sealed::read(&dir.join(SIZE), &MAGIC)?.try_into().ok()?,
+        checksummed::read(&dir.join(SIZE), &MAGIC)?
+            .try_into()
+            .ok()?,
     ))
 }
 
@@ -369,7 +371,7 @@ fn size(dir: &Path) -> Option<u64> {
 fn record_size(dir: &Path, bytes: u64) {
     // A failure only makes the choice of what to remove worse.
     if size(dir) != Some(bytes)
-        && let Err(error) = sealed::write(&dir.join(SIZE), &MAGIC, &bytes.to_be_bytes())
+        && let Err(error) = checksummed::write(&dir.join(SIZE), &MAGIC, &bytes.to_be_bytes())
     {
         log::debug!("cannot record the size of {}: {error}", dir.display());
     }

@@ -15,8 +15,8 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use flotilla_messages::inputs::Digest;
+use flotilla_os::checksummed::{self, Magic, array, take};
 use flotilla_os::is_damage;
-use flotilla_os::sealed::{self, Magic, array, take};
 use rayon::prelude::*;
 
 use super::confined;
@@ -50,12 +50,12 @@ pub(super) struct FileTable(pub BTreeMap<Vec<u8>, Files>);
 impl FileTable {
     /// Reads the state. It is empty if the file is missing, damaged or from another boot.
     pub fn load(path: &Path, boot: &str) -> Self {
-        let body = sealed::read(path, &MAGIC).unwrap_or_default();
+        let body = checksummed::read(path, &MAGIC).unwrap_or_default();
         Self::read(&mut &body[..], boot).unwrap_or_default()
     }
 
     pub fn save(&self, path: &Path, boot: &str) -> io::Result<()> {
-        sealed::write(path, &MAGIC, &self.write(boot))
+        checksummed::write(path, &MAGIC, &self.write(boot))
     }
 
     fn read(body: &mut &[u8], boot: &str) -> Option<Self> {

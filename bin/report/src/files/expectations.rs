@@ -227,7 +227,7 @@ impl Expectations {
         };
         match self.old {
             OldList::Updated(_) => {
-                let tests = tests_with(|ended| ended.is_unexpected, EndedSubtests::has_surprises);
+                let tests = tests_with(|ended| ended.is_unexpected, EndedSubtests::has_unexpected);
                 let taken_over = match self.taken_over.get() {
                     0 => String::new(),
                     count => format!(", and for {} of imported lists", counted(count, "test")),

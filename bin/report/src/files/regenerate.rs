@@ -41,7 +41,7 @@ pub struct Regenerate {
     /// The files that could not be read, and cannot be written either.
     refused: BTreeMap<PathBuf, io::Error>,
     /// The number of unexpected outcomes that the new content of each file would mend.
-    mended: BTreeMap<PathBuf, u64>,
+    fixed: BTreeMap<PathBuf, u64>,
     /// When the run began.
     started: SystemTime,
     /// The content of each file that is to be replaced, when its first test ended.
@@ -91,7 +91,7 @@ impl Regenerate {
             names: BTreeMap::new(),
             left: Vec::new(),
             refused: BTreeMap::new(),
-            mended: BTreeMap::new(),
+            fixed: BTreeMap::new(),
             started: SystemTime::now(),
             replaced: BTreeMap::new(),
         }
@@ -121,7 +121,7 @@ impl Regenerate {
             .entry(behind_links(&path))
             .or_insert(path)
             .clone();
-        let mut is_mended = !report.as_expected;
+        let mut is_fixed = !report.as_expected;
         let left_before = self.left.len();
         for attempt in report.attempts() {
             let (Some(case), Some(output)) = (&attempt.case, &attempt.output) else {
@@ -157,7 +157,7 @@ impl Regenerate {
                             continue;
                         }
                         Update::None => {
-                            is_mended = false;
+                            is_fixed = false;
                             continue;
                         }
                         Update::New(new) => {
@@ -186,8 +186,8 @@ impl Regenerate {
                 }
             }
         }
-        if is_mended && self.left.len() == left_before {
-            *self.mended.entry(path).or_default() += 1;
+        if is_fixed && self.left.len() == left_before {
+            *self.fixed.entry(path).or_default() += 1;
         }
     }
 
@@ -219,7 +219,7 @@ impl Regenerate {
         }
         let mut changed = 0;
         let counts = &end.summary.counts;
-        let mut unmended = counts.unexpected + counts.flaky_failures;
+        let mut unfixed = counts.unexpected + counts.flaky_failures;
         for (path, wanted) in std::mem::take(&mut self.files) {
             let Wanted::New(new) = wanted else { continue };
             let shown = path
@@ -236,8 +236,7 @@ impl Regenerate {
                 Ok(()) => {
                     changed += 1;
                     self.delivery.note_written(&path);
-                    unmended =
-                        unmended.saturating_sub(self.mended.remove(&path).unwrap_or_default());
+                    unfixed = unfixed.saturating_sub(self.fixed.remove(&path).unwrap_or_default());
                     self.console.line(&format!("{verb} {shown}"));
                 }
                 Err(error) => self.delivery.fail(&path, error),
@@ -249,7 +248,7 @@ impl Regenerate {
             self.console
                 .line(&format!("{} changed.", counted(changed, "expected file")));
         }
-        let next_run = NextRun::after(end, unmended);
+        let next_run = NextRun::after(end, unfixed);
         if next_run == NextRun::Passes {
             self.delivery.accept();
         }

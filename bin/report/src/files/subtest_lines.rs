@@ -15,7 +15,7 @@ struct EndedSubtest {
     /// The number of attempts in which it has ended.
     attempts: usize,
     /// Whether it was not as expected, or missing.
-    is_surprise: bool,
+    is_unexpected: bool,
     /// Whether it needs a line even if it has not failed.
     keeps_line: bool,
 }
@@ -52,11 +52,11 @@ impl EndedSubtests {
             let ended = self.by_label.entry(result.label()).or_default();
             ended.statuses.insert(result.status);
             ended.attempts += 1;
-            ended.is_surprise |= !result.as_expected;
+            ended.is_unexpected |= !result.as_expected;
         }
         for label in &subtests.missing {
             let ended = self.by_label.entry(label.clone()).or_default();
-            ended.is_surprise = true;
+            ended.is_unexpected = true;
             // One slow machine must not erase what people have noted about the subtests that it has not reached.
             // But a line for the harness would excuse the next error.
             let is_of_harness =
@@ -69,7 +69,7 @@ impl EndedSubtests {
         {
             let ended = self.by_label.entry(last.label()).or_default();
             ended.keeps_line = true;
-            ended.is_surprise |= !attempt.as_expected;
+            ended.is_unexpected |= !attempt.as_expected;
         }
         if let Some(expected) = attempt.case.as_ref().and_then(|case| case.judge.subtests()) {
             self.keep_overriding_lines(subtests, &expected.rules);
@@ -91,18 +91,18 @@ impl EndedSubtests {
         }
         for (label, ended) in &mut self.by_label {
             ended.keeps_line |=
-                ended.is_surprise && counts.get(label).is_some_and(|count| *count > 1);
+                ended.is_unexpected && counts.get(label).is_some_and(|count| *count > 1);
         }
     }
 
     /// Whether any subtest was not as expected.
-    pub fn has_surprises(&self) -> bool {
-        self.by_label.values().any(|ended| ended.is_surprise)
+    pub fn has_unexpected(&self) -> bool {
+        self.by_label.values().any(|ended| ended.is_unexpected)
     }
 
     /// Whether an update may change any line.
     pub fn may_change_lines(&self) -> bool {
-        self.may_get_further || self.has_surprises()
+        self.may_get_further || self.has_unexpected()
     }
 
     /// Whether any subtest did not pass.
@@ -137,7 +137,10 @@ impl EndedSubtests {
         lines: &mut [Option<Vec<u8>>],
         numbers: &[usize],
     ) -> Vec<String> {
-        let surprises = self.by_label.iter().filter(|(_, ended)| ended.is_surprise);
+        let surprises = self
+            .by_label
+            .iter()
+            .filter(|(_, ended)| ended.is_unexpected);
         let mut unlisted: BTreeSet<&String> = surprises.map(|(label, _)| label).collect();
         for number in numbers {
             let Some(line) = number.checked_sub(1).and_then(|index| lines.get_mut(index)) else {
@@ -156,7 +159,7 @@ impl EndedSubtests {
             let Some(ended) = self.by_label.get(&label) else {
                 continue;
             };
-            if ended.is_surprise {
+            if ended.is_unexpected {
                 let changed = self.line(name, &label, &rule.statuses) + comment;
                 *line = ended.needs_line().then(|| changed.into_bytes());
                 unlisted.remove(&label);

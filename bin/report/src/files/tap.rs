@@ -112,9 +112,9 @@ fn test_point(number: u64, report: &TestReport) -> String {
     };
     let name = on_one_line(&name).replace('\\', r"\\").replace('#', r"\#");
     let case = report.case.as_ref();
-    let is_excused = case.is_some_and(|case| case.excuses(report.outcome));
+    let is_tolerated = case.is_some_and(|case| case.tolerates_outcome(report.outcome));
     let is_failure = report.counts_as_failure();
-    let is_ok = !is_failure && !is_excused;
+    let is_ok = !is_failure && !is_tolerated;
     let directive = match report.skip_reason() {
         Some(reason) => format!(" # skip {}", on_one_line(reason)),
         None if !is_failure && case.is_some_and(|case| case.marked_flaky.is_some()) => {
@@ -125,7 +125,7 @@ fn test_point(number: u64, report: &TestReport) -> String {
     let status = if is_ok { "ok" } else { "not ok" };
     let millis = report.duration().as_secs_f64() * 1000.0;
     let details = match report.failed_attempts().next() {
-        _ if is_excused => details("flaky", report),
+        _ if is_tolerated => details("flaky", report),
         _ if !report.as_expected => details("fail", report),
         Some(failure) => details("flaky", failure),
         None => String::new(),

@@ -323,7 +323,7 @@ fn other_kinds(
             from: place(),
             reason: text(),
         },
-        Why::Unable {
+        Why::ExecutorError {
             reasons: vec![text(), text()],
         },
         Why::Rerun,

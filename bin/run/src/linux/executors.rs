@@ -4,7 +4,9 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use flotilla_cluster::launch::{LaunchOptions, Lobby, SlurmOptions, SshOptions, WorkerStart};
+use flotilla_cluster::launch::{
+    JoinListener, LaunchOptions, SlurmOptions, SshOptions, WorkerStart,
+};
 use flotilla_cluster::proxy::{Gateway, Reach, Target, unused_name};
 use flotilla_messages::JOIN_SECRET_VARIABLE;
 use flotilla_net::join::{JoinKeys, JoinSecret, SecretError};
@@ -177,11 +179,11 @@ impl Executors {
     }
 
     /// Opens the port of `--listen`, if there is one.
-    pub(super) fn open_lobby(&mut self) -> Result<(), ExecutorsError> {
+    pub(super) fn open_join_listener(&mut self) -> Result<(), ExecutorsError> {
         if let Some((address, keys)) = &self.listen {
-            let lobby = Lobby::open(keys, Some(*address));
-            self.launch.lobby =
-                Some(lobby.map_err(|error| ExecutorsError::Listen(*address, error))?);
+            let join_listener = JoinListener::open(keys, Some(*address));
+            self.launch.join_listener =
+                Some(join_listener.map_err(|error| ExecutorsError::Listen(*address, error))?);
         }
         Ok(())
     }

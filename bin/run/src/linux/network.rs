@@ -212,7 +212,7 @@ impl Network {
     /// # Errors
     /// The address cannot be bound.
     pub fn listen(&mut self) -> Result<(), ExecutorsError> {
-        self.executors.open_lobby()
+        self.executors.open_join_listener()
     }
 
     /// Whether results may come from an action cache.

@@ -32,7 +32,7 @@ pub enum BaselineError {
 /// # Errors
 /// [`BaselineError`]
 pub fn find(policy: &BaselinePolicy, tree: &Products) -> Result<Baseline, BaselineError> {
-    let excuses = policy.excuses;
+    let tolerates_failures = policy.tolerates_failures;
     let missing = |source| BaselineError::Missing(policy.path.clone(), source);
     // Links stay, as an engine may look for its snapshot beside the name by which it was started.
     let path = std::path::absolute(&policy.path).map_err(missing)?;
@@ -49,7 +49,7 @@ pub fn find(policy: &BaselinePolicy, tree: &Products) -> Result<Baseline, Baseli
         return Ok(Baseline {
             dir: text.into(),
             engine: None,
-            excuses,
+            tolerates_failures,
         });
     }
     if !has_execute_bit(&path) {
@@ -58,7 +58,7 @@ pub fn find(policy: &BaselinePolicy, tree: &Products) -> Result<Baseline, Baseli
     Ok(Baseline {
         dir: path.parent().unwrap_or(&path).display().to_string(),
         engine: Some((replaced_engine(tree), file_name(text).into())),
-        excuses,
+        tolerates_failures,
     })
 }
 

@@ -7,7 +7,7 @@ use flotilla_suites::{EngineError, OpenError, Products};
 
 use super::error::PlanError;
 use super::names::PrintedNames;
-use crate::request::{Recalled, Request, Selection, Subject};
+use crate::request::{Request, Selection, SelectionSnapshot, Subject};
 use crate::tree::engines::NoGoogleTest;
 use crate::tree::left_out::{self, Lacking};
 
@@ -114,8 +114,8 @@ fn is_unfound_name(engine: &Path, subject: &Subject) -> bool {
 }
 
 /// Adds the lines of the list of tests that have the names which do not exist.
-pub(super) fn with_places(error: PlanError, recalled: &Recalled) -> PlanError {
-    let Some(list) = &recalled.list else {
+pub(super) fn with_places(error: PlanError, snapshot: &SelectionSnapshot) -> PlanError {
+    let Some(list) = &snapshot.list else {
         return error;
     };
     let places = list.places(error.unknown_names());

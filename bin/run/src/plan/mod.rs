@@ -37,7 +37,7 @@ pub use self::recall::recall;
 use self::rerun::SelectedCases;
 pub use self::setup::{Intent, TreeSetup};
 use crate::history::History;
-use crate::request::{LastRun, Order, Outputs, Recalled, Request, Selection};
+use crate::request::{LastRun, Order, Outputs, Request, Selection, SelectionSnapshot};
 use crate::slots::wanted_slots;
 use crate::tree::{left_out, preparation};
 
@@ -59,7 +59,7 @@ pub struct Plan {
     /// The variants to which these limit some tests.
     pub names: PrintedNames,
     /// What the history, git and the list have said.
-    pub recalled: Arc<Recalled>,
+    pub snapshot: Arc<SelectionSnapshot>,
     /// The tests of `--rerun-failed`, with the ids that they have in this tree.
     pub rerun: Option<LastRun>,
     /// What only a run needs. It is empty for any other intent.
@@ -98,13 +98,13 @@ pub fn plan(request: &Request, intent: Intent) -> Result<Plan, PlanError> {
     }
     let mut setup = TreeSetup::for_tests(request, intent)?;
     setup.options.listings.end = deadline;
-    let recalled =
-        recall::recall_in(&setup, request).map_err(|error| matching::explained(error, request))?;
-    if recalled.rerun.as_ref().is_some_and(LastRun::is_empty) {
+    let snapshot = recall::take_snapshot_in(&setup, request)
+        .map_err(|error| matching::explained(error, request))?;
+    if snapshot.rerun.as_ref().is_some_and(LastRun::is_empty) {
         return Err(PlanError::NothingToRerun);
     }
-    Plan::new(setup, Arc::clone(&recalled), request, intent)
-        .map_err(|error| matching::with_places(matching::explained(error, request), &recalled))
+    Plan::new(setup, Arc::clone(&snapshot), request, intent)
+        .map_err(|error| matching::with_places(matching::explained(error, request), &snapshot))
 }
 
 /// Whether the file of `--write-expectations` would select tests if it were one of TESTS.
@@ -130,7 +130,7 @@ fn names_tests(list: &Path, request: &Request) -> bool {
 impl Plan {
     fn new(
         mut setup: TreeSetup,
-        recalled: Arc<Recalled>,
+        snapshot: Arc<SelectionSnapshot>,
         request: &Request,
         intent: Intent,
     ) -> Result<Self, PlanError> {
@@ -144,8 +144,8 @@ impl Plan {
                 .temp_dir
                 .clone_from(&for_run.temp_dir);
         }
-        let selectors = recall::selectors(&request.selection, &recalled);
-        setup.options = with_selection(setup.options, &request.selection, &selectors, &recalled);
+        let selectors = recall::selectors(&request.selection, &snapshot);
+        setup.options = with_selection(setup.options, &request.selection, &selectors, &snapshot);
         let products = open(&setup, request, &selectors)?;
         // The history is read while the suites are listed.
         if intent == Intent::Run && !request.policy.no_history {
@@ -160,13 +160,13 @@ impl Plan {
             options: setup.options,
             cases: Arc::<Products>::clone(&products),
             names: PrintedNames::new(&selectors),
-            rerun: recalled
+            rerun: snapshot
                 .rerun
                 .as_ref()
                 .map(|last| rerun::in_tree(last, &products)),
             products,
             selectors,
-            recalled,
+            snapshot,
             for_run,
         };
         plan.check_selection(request, intent)?;
@@ -322,7 +322,7 @@ fn with_selection(
     mut options: Options,
     selection: &Selection,
     selectors: &[String],
-    recalled: &Recalled,
+    snapshot: &SelectionSnapshot,
 ) -> Options {
     options.tests = PrintedNames::selectors(selectors);
     options.exclude = selection
@@ -331,15 +331,15 @@ fn with_selection(
         .map(|text| Selection::selector(text))
         .collect();
     options.shard = selection.shard;
-    options.filters.clone_from(&recalled.filters);
-    options.facts = Arc::clone(&recalled.facts);
+    options.filters.clone_from(&snapshot.filters);
+    options.facts = Arc::clone(&snapshot.facts);
     // The names of an earlier run's tests are known, so that no other suite is read.
-    options.recalled = recalled
+    options.recalled = snapshot
         .rerun
         .as_ref()
         .map(LastRun::names)
         .unwrap_or_default();
-    options.node_context.known_flaky.clone_from(&recalled.flaky);
+    options.node_context.known_flaky.clone_from(&snapshot.flaky);
     options
 }
 

@@ -12,52 +12,55 @@ use super::git::Git;
 use super::rerun;
 use super::setup::{Intent, TreeSetup};
 use crate::history;
-use crate::request::{LastRun, Recalled, Request, Selection, TestList};
+use crate::request::{LastRun, Request, Selection, SelectionSnapshot, TestList};
 use crate::tree::left_out;
 
 /// Returns what the history, git and the list of tests say now, unless the request has their answers already.
 ///
-/// A run changes these answers. So a caller that runs the same tests again puts them into [`Selection::recalled`].
+/// A run changes these answers. So a caller that runs the same tests again puts them into [`Selection::snapshot`].
 ///
 /// # Errors
 /// One of them cannot be read, or does not know what it is asked.
-pub fn recall(request: &Request) -> Result<Arc<Recalled>, PlanError> {
-    recall_in(&TreeSetup::for_tests(request, Intent::List)?, request)
+pub fn recall(request: &Request) -> Result<Arc<SelectionSnapshot>, PlanError> {
+    take_snapshot_in(&TreeSetup::for_tests(request, Intent::List)?, request)
 }
 
-pub(super) fn recall_in(setup: &TreeSetup, request: &Request) -> Result<Arc<Recalled>, PlanError> {
+pub(super) fn take_snapshot_in(
+    setup: &TreeSetup,
+    request: &Request,
+) -> Result<Arc<SelectionSnapshot>, PlanError> {
     let selection = &request.selection;
-    if let Some(recalled) = &selection.recalled {
-        return Ok(Arc::clone(recalled));
+    if let Some(snapshot) = &selection.snapshot {
+        return Ok(Arc::clone(snapshot));
     }
-    let mut recalled = Recalled::default();
+    let mut snapshot = SelectionSnapshot::default();
     if let Some(path) = &selection.test_list {
-        recalled.list = Some(TestList::read(path, selection.tests.is_empty())?);
+        snapshot.list = Some(TestList::read(path, selection.tests.is_empty())?);
     }
     for text in &selection.filters {
-        recalled.filters.push(text.parse()?);
+        snapshot.filters.push(text.parse()?);
     }
-    recalled.facts = Arc::new(facts(&recalled.filters, setup, request)?);
+    snapshot.facts = Arc::new(facts(&snapshot.filters, setup, request)?);
     if let Some(run) = &selection.rerun_failed {
         // A misspelt suite has no failures, which must not pass for success.
         Wanted::check_suites(&Options {
-            tests: selectors(selection, &recalled),
+            tests: selectors(selection, &snapshot),
             ..setup.options.clone()
         })?;
-        recalled.rerun = Some(match run {
+        snapshot.rerun = Some(match run {
             Some(run) => recorded_run(run, setup, request)?,
             None => last_run(setup, request)?,
         });
     }
     if request.invocation.node.flaky_from_history {
-        recalled.flaky = flaky_names(setup, request)?;
+        snapshot.flaky = flaky_names(setup, request)?;
     }
-    Ok(Arc::new(recalled))
+    Ok(Arc::new(snapshot))
 }
 
 /// Returns TESTS and the tests of the list, as the tree is asked for them.
-pub(super) fn selectors(selection: &Selection, recalled: &Recalled) -> Vec<String> {
-    let listed = recalled.list.iter().flat_map(|list| &list.tests);
+pub(super) fn selectors(selection: &Selection, snapshot: &SelectionSnapshot) -> Vec<String> {
+    let listed = snapshot.list.iter().flat_map(|list| &list.tests);
     let typed = selection
         .tests
         .iter()

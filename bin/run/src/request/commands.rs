@@ -59,7 +59,7 @@ impl Request {
             .policy
             .baseline
             .as_ref()
-            .filter(|baseline| baseline.excuses)
+            .filter(|baseline| baseline.tolerates_failures)
         {
             start.extend(option_words("baseline", Some(baseline.path.clone().into())));
             start.extend(option_words("baseline-ok", None));

@@ -10,7 +10,7 @@ use flotilla_suites::{FilterFacts, TestFilter};
 
 /// What the history, git and a list of tests have said about a selection at one moment.
 #[derive(Debug, Default)]
-pub struct Recalled {
+pub struct SelectionSnapshot {
     /// The file of `--test-list`.
     pub list: Option<TestList>,
     /// The expressions of `--filter`.

@@ -32,7 +32,7 @@ use flotilla_os::ReadRoot;
 use flotilla_report::record::{Secrets, text_of};
 
 pub use self::commands::looks_like_run;
-pub use self::earlier::{IdParts, LastRun, Recalled, TestList, TestListError};
+pub use self::earlier::{IdParts, LastRun, SelectionSnapshot, TestList, TestListError};
 pub use self::environment::{Environment, OwnProgram, ProgramError, SANITIZER_OPTIONS, expanded};
 pub use self::executors::{CacheMode, Checked, LaunchTable, RemoteTable, RemoteUrl};
 pub use self::invocation::Invocation;

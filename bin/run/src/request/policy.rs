@@ -82,5 +82,5 @@ pub struct BaselinePolicy {
     /// An engine, or a directory with programs.
     pub path: PathBuf,
     /// Whether a failure counts as expected if the baseline has the same one.
-    pub excuses: bool,
+    pub tolerates_failures: bool,
 }

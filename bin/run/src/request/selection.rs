@@ -12,7 +12,7 @@ use flotilla_report::Context;
 use flotilla_report::record::RunRef;
 use flotilla_suites::{SelectOptions, Shard};
 
-use super::earlier::Recalled;
+use super::earlier::SelectionSnapshot;
 use super::invocation::Invocation;
 
 /// Which tests run.
@@ -38,7 +38,7 @@ pub struct Selection {
     pub options: SelectOptions,
     /// What the history, git and the file of `test_list` have said. Without this, each plan asks them anew, and a run
     /// may have changed their answers.
-    pub recalled: Option<Arc<Recalled>>,
+    pub snapshot: Option<Arc<SelectionSnapshot>>,
 }
 
 impl Selection {

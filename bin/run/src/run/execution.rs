@@ -126,7 +126,7 @@ impl Execution<'_> {
         Ok(RunRecord {
             error,
             reports: verdicts.0.take(),
-            recalled: Some(self.plan.recalled),
+            snapshot: Some(self.plan.snapshot),
             ..RunRecord::new(finished)
         })
     }
@@ -236,7 +236,7 @@ impl Execution<'_> {
             memory: outputs.reports.json_report.is_some(),
             writes_expected: outputs.updates_expected,
             max_heavy: max_heavy.try_into().unwrap_or(u16::MAX),
-            trials: self.plan.products.trials(),
+            smoke_tests: self.plan.products.smoke_tests(),
             stacks: policy.stacks.unwrap_or(DEFAULT_STACKS),
             baseline: self.plan.for_run.baseline.clone(),
         }

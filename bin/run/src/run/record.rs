@@ -10,7 +10,7 @@ use flotilla_report::ReportError;
 use crate::linux::{ExecutorsError, NoExecutors};
 use crate::outputs::Finished;
 use crate::plan::PlanError;
-use crate::request::{ProgramError, Recalled};
+use crate::request::{ProgramError, SelectionSnapshot};
 use crate::slots::TooFewDescriptors;
 
 /// What came of a run, however it ended. Its reports say the same.
@@ -23,7 +23,7 @@ pub struct RunRecord {
     /// The verdict of each test, if [the request asks for that](crate::request::Outputs::keeps_reports).
     pub reports: Vec<TestReport>,
     /// What the selection has learnt from earlier runs, if the run got as far as its tests.
-    pub recalled: Option<Arc<Recalled>>,
+    pub snapshot: Option<Arc<SelectionSnapshot>>,
     /// The number under which the run is recorded.
     pub number: Option<u64>,
     /// The reports and the expected files that the run has written.
@@ -36,7 +36,7 @@ impl RunRecord {
             end: finished.end,
             error: None,
             reports: Vec::new(),
-            recalled: None,
+            snapshot: None,
             number: finished.number,
             written: finished.written,
         }

@@ -127,11 +127,11 @@ pub(super) fn main(
     check_options(&request)?;
     if request.selection.rerun_failed.is_some() || !request.selection.filters.is_empty() {
         // These ask the history and git, whose answers the first build may change.
-        let recalled = flotilla_run::recall(&request)?;
-        if recalled.rerun.as_ref().is_some_and(LastRun::is_empty) {
+        let snapshot = flotilla_run::recall(&request)?;
+        if snapshot.rerun.as_ref().is_some_and(LastRun::is_empty) {
             return Err(BisectError::NothingFailed.into());
         }
-        request.selection.recalled = Some(recalled);
+        request.selection.snapshot = Some(snapshot);
     }
     let timeout = Duration::from_secs(own.build_timeout.into());
     let mut build = Build::new(build, timeout, &reaper_command(environment.program.path()?))?;

@@ -150,15 +150,15 @@ impl Search {
     /// If a commit is bad although it is cleared, then its failure was mended on the way to a good commit. A branch that
     /// forked from it lacks the mend, so that its commits are bad whatever they did. They count as skipped.
     fn first_bad(&self, cleared: &[bool]) -> usize {
-        let mut lacks_mend = vec![false; self.commits.len()];
+        let mut lacks_fix = vec![false; self.commits.len()];
         for (index, commit) in self.commits.iter().enumerate() {
             let inherits = !commit.parents.is_empty()
-                && commit.parents.iter().all(|&parent| lacks_mend[parent]);
+                && commit.parents.iter().all(|&parent| lacks_fix[parent]);
             match commit.mark {
                 Some(Mark::Good) => {}
-                Some(Mark::Bad) if cleared[index] => lacks_mend[index] = true,
+                Some(Mark::Bad) if cleared[index] => lacks_fix[index] = true,
                 Some(Mark::Bad) if !inherits => return index,
-                _ => lacks_mend[index] = inherits,
+                _ => lacks_fix[index] = inherits,
             }
         }
         self.commits.len() - 1

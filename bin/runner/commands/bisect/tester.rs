@@ -183,7 +183,7 @@ impl<'a> Tester<'a> {
                 pass_fail_tests: Some(Filter::DontCare),
                 ..selection.options
             },
-            recalled: Some(Arc::default()),
+            snapshot: Some(Arc::default()),
             ..selection
         }
     }

@@ -186,7 +186,7 @@ fn test262() -> impl Strategy<Value = Judge> {
             asynchronous,
             uncaught: Uncaught {
                 aborts: false,
-                sealed: false,
+                tagged: false,
                 pattern: pattern.into(),
                 phases,
             },

@@ -25,8 +25,8 @@ use rustix::io::retry_on_intr;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, getpid, getppid, setpgid, waitid};
 
 use super::end_watch::EndWatch;
+use super::persistent::PersistentProcess;
 use super::preparation::follow_parent;
-use super::resident::Resident;
 use super::spawn::reap;
 
 /// The server's end. The process must have only one thread.
@@ -109,7 +109,7 @@ fn number(mut socket: &UnixStream) -> io::Result<i32> {
         .map(|()| i32::from_ne_bytes(bytes))
 }
 
-impl Resident {
+impl PersistentProcess {
     /// Has the server fork. No argument may contain NUL. An error has no code of the system: it must not be retried.
     pub(super) fn fork(&self, args: &[OsString]) -> io::Result<Pid> {
         let words: Vec<u8> = args
@@ -137,7 +137,7 @@ impl Resident {
 }
 
 /// Learns of the end of a fork from its server.
-pub(super) struct ForkEnd<'a>(pub &'a Resident);
+pub(super) struct ForkEnd<'a>(pub &'a PersistentProcess);
 
 impl EndWatch for ForkEnd<'_> {
     fn arm(&mut self, _: Pid) -> io::Result<()> {

@@ -11,9 +11,9 @@ pub(super) mod end_watch;
 mod forks;
 mod memory;
 pub(super) mod pause;
+mod persistent;
 pub(super) mod preparation;
 pub mod reaper;
-mod resident;
 mod spawn;
 #[cfg(test)]
 mod tests;
@@ -23,7 +23,7 @@ pub use end_watch::keep_child_status;
 pub use forks::ForkServer;
 pub use pause::PausedProcess;
 pub(super) use pause::ProcessClock;
-pub use resident::Resident;
+pub use persistent::PersistentProcess;
 pub(super) use spawn::lead_group;
 pub use worker::Worker;
 

@@ -18,7 +18,7 @@ use rustix::process::{Pid, WaitOptions, waitpid};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{LocalModes, OptionalActions, OutputModes, tcgetattr, tcsetattr};
 
-use super::resident::Resident;
+use super::persistent::PersistentProcess;
 use crate::process::output::OutputSource;
 use crate::process::{Launch, Launcher, Wiring};
 
@@ -53,7 +53,7 @@ pub(super) enum Starter<'a, 'b> {
     Spawn(&'a mut Spawner<'b>),
     /// A fork has the pipes of its server.
     Fork {
-        server: &'a Resident,
+        server: &'a PersistentProcess,
         args: &'a [OsString],
     },
 }
@@ -80,7 +80,7 @@ impl<'a> Starter<'a, '_> {
         }
     }
 
-    pub(super) fn server(&self) -> Option<&'a Resident> {
+    pub(super) fn server(&self) -> Option<&'a PersistentProcess> {
         match self {
             Self::Spawn(_) => None,
             Self::Fork { server, .. } => Some(server),

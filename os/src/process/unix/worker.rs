@@ -19,7 +19,7 @@ use super::end_watch::{EndWatch, best_watch};
 use super::forks::ForkEnd;
 use super::memory::Meter;
 use super::pause::{self, ProcessClock, Suspension};
-use super::resident::Resident;
+use super::persistent::PersistentProcess;
 use super::spawn::{Spawner, Starter, reap};
 use crate::process::backend::HAS_METER;
 use crate::process::output::{LongReader, OutputSource, PipeRead, Stream};
@@ -147,7 +147,7 @@ impl Worker {
     /// Returns `None` if the server has failed; it must not be used again then.
     pub fn run_forked(
         &mut self,
-        server: &mut Resident,
+        server: &mut PersistentProcess,
         args: &[OsString],
         limits: Limits,
         long: [LongReader<'_>; 2],
@@ -475,7 +475,7 @@ struct Leader<'a> {
     child: Option<Pid>,
     clock: &'a ProcessClock,
     /// The child's parent, if that is a fork server.
-    server: Option<&'a Resident>,
+    server: Option<&'a PersistentProcess>,
 }
 
 impl Leader<'_> {
@@ -504,7 +504,7 @@ impl Leader<'_> {
             .take()
             .ok_or_else(|| io::Error::other("the process was reaped already"))?;
         self.server
-            .map_or_else(|| reap(child), Resident::status_of_fork)
+            .map_or_else(|| reap(child), PersistentProcess::status_of_fork)
     }
 }
 

@@ -49,7 +49,7 @@ impl ProcessClock {
 }
 
 /// A process that serves many tests. There is none.
-pub enum Resident {}
+pub enum PersistentProcess {}
 
 #[expect(missing_docs, reason = "see the docs for Linux")]
 mod absent {
@@ -61,7 +61,7 @@ mod absent {
         }
     }
 
-    impl Resident {
+    impl PersistentProcess {
         pub fn fits(&self, _: Launch<'_>, _: u32) -> bool {
             match *self {}
         }
@@ -74,7 +74,7 @@ mod absent {
     impl Worker {
         pub fn run_warm(
             &mut self,
-            engine: &mut Resident,
+            engine: &mut PersistentProcess,
             _: &Path,
             _: Limits,
             _: [LongReader<'_>; 2],
@@ -83,13 +83,18 @@ mod absent {
             match *engine {}
         }
 
-        pub fn retire(&mut self, engine: Resident, _: Limits, _: &StopSwitch) -> Option<Output> {
+        pub fn retire(
+            &mut self,
+            engine: PersistentProcess,
+            _: Limits,
+            _: &StopSwitch,
+        ) -> Option<Output> {
             match engine {}
         }
 
         pub fn run_forked(
             &mut self,
-            server: &mut Resident,
+            server: &mut PersistentProcess,
             _: &[OsString],
             _: Limits,
             _: [LongReader<'_>; 2],

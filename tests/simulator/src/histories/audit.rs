@@ -153,7 +153,7 @@ impl Audit {
                 );
                 "a result"
             }
-            LeaseResult::Unable { reason } => {
+            LeaseResult::ExecutorError { reason } => {
                 let is_true = reason == NO_SPACE || room.machines[machine].lie.is_some();
                 assert!(
                     is_true,

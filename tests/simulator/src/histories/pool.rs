@@ -153,7 +153,7 @@ impl Pool {
                 self.answer(
                     room,
                     lease,
-                    LeaseResult::Unable {
+                    LeaseResult::ExecutorError {
                         reason: NO_SPACE.into(),
                     },
                 );

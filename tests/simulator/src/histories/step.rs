@@ -137,7 +137,7 @@ impl Step {
             Self::Trust(trust::Input::Approve(key)) => {
                 format!("Trust(Approve({}))", Fingerprint::from_key(key))
             }
-            Self::Session(job, session::Input::Recalled { lease, .. }) => {
+            Self::Session(job, session::Input::SelectionSnapshot { lease, .. }) => {
                 format!("job {job}: lease {lease} is recalled")
             }
             Self::Scheduler(scheduler::Input::Found(entries)) => {

@@ -348,11 +348,11 @@ impl Job {
             }
             Effect::Run(lease) => self.host.run(room, LeaseId(lease.lease), lease.case),
             Effect::Withdraw(leases) => self.host.withdraw(room, |lease| leases.contains(&lease.0)),
-            Effect::Recall => {
+            Effect::Reclaim => {
                 for Execution { lease, case, .. } in self.host.waiting.drain(..).rev() {
                     room.post(Step::Session(
                         socket,
-                        Input::Recalled {
+                        Input::SelectionSnapshot {
                             lease: lease.0,
                             case: Box::new(case),
                         },

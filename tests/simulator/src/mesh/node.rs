@@ -237,7 +237,7 @@ impl Node {
             }
             Effect::Trust(TrustInput::LinkUp(key)) => Input::Trust(trust::Input::LinkUp(key)),
             Effect::Trust(TrustInput::LinkDown(key)) => Input::Trust(trust::Input::LinkDown(key)),
-            Effect::Report(LinkReport::Twin(_) | LinkReport::Load { .. }) => return None,
+            Effect::Report(LinkReport::DuplicateKey(_) | LinkReport::Load { .. }) => return None,
             Effect::Report(report) => Input::Registry(registry::Input::Link(report)),
             Effect::Connect { .. } | Effect::Send { .. } | Effect::Close { .. } => {
                 self.outputs.push(Output::Link(effect));

@@ -1,6 +1,6 @@
 //! Pilots: workers that Slurm starts as the tasks of one job array, and that join the run as any other worker does.
 //!
-//! [`Pilots`] submits the job, gives the pilots a [`Lobby`] with a new secret, and asks the queue about the pilots that do not.
+//! [`Pilots`] submits the job, gives the pilots a [`JoinListener`] with a new secret, and asks the queue about the pilots that do not.
 
 mod job;
 
@@ -21,7 +21,7 @@ pub(super) use self::job::check;
 use self::job::{COMMAND_TIMEOUT, SlurmJob, with_plain_environment};
 use super::binaries::Binaries;
 use super::process::{last_lines, output};
-use super::{LaunchError, Lobby, SlurmOptions};
+use super::{JoinListener, LaunchError, SlurmOptions};
 
 /// The first pause between two calls of `squeue`.
 const MIN_PAUSE: Duration = Duration::from_secs(1);
@@ -50,7 +50,7 @@ pub(super) struct Pilots {
 #[derive(Default)]
 struct PilotsState {
     /// Where pilots arrive, with their numbers as ids.
-    lobby: Option<Rc<Lobby>>,
+    join_listener: Option<Rc<JoinListener>>,
     awaited: BTreeSet<u32>,
     /// Why a pilot will not come.
     ended: BTreeMap<u32, String>,
@@ -89,10 +89,10 @@ impl Pilots {
             if let Some(reason) = self.state.borrow().why_not(number) {
                 break Err(LaunchError::Failed(reason));
             }
-            let lobby = self.lobby();
+            let join_listener = self.join_listener();
             let arrival = async {
-                match &lobby {
-                    Some(lobby) => lobby.take(&id).await,
+                match &join_listener {
+                    Some(join_listener) => join_listener.take(&id).await,
                     None => std::future::pending().await,
                 }
             };
@@ -106,14 +106,14 @@ impl Pilots {
     }
 
     /// Returns where pilots arrive, once the job is being submitted.
-    pub(super) fn lobby(&self) -> Option<Rc<Lobby>> {
-        self.state.borrow().lobby.clone()
+    pub(super) fn join_listener(&self) -> Option<Rc<JoinListener>> {
+        self.state.borrow().join_listener.clone()
     }
 
     /// Closes the port, and cancels the job.
     pub(super) async fn close(&self) {
-        if let Some(lobby) = self.lobby() {
-            lobby.close().await;
+        if let Some(join_listener) = self.join_listener() {
+            join_listener.close().await;
         }
         self.change(|state| {
             *state = PilotsState {
@@ -140,11 +140,12 @@ impl Pilots {
         tell: &dyn Fn(String),
     ) -> Result<(), LaunchError> {
         let secret = JoinSecret::generate()?;
-        let lobby = Lobby::open(&secret.keys("")?, options.listen).map_err(LaunchError::Listen)?;
-        self.change(|state| state.lobby = Some(Rc::clone(&lobby)));
+        let join_listener =
+            JoinListener::open(&secret.keys("")?, options.listen).map_err(LaunchError::Listen)?;
+        self.change(|state| state.join_listener = Some(Rc::clone(&join_listener)));
         let addresses = match &options.connect {
             Some(address) => vec![address.clone()],
-            None => reachable_at(lobby.address())
+            None => reachable_at(join_listener.address())
                 .iter()
                 .map(ToString::to_string)
                 .collect(),
@@ -158,7 +159,7 @@ impl Pilots {
             addresses.join(" or ")
         ));
         tokio::join!(
-            lobby.serve(Rc::new(drop)),
+            join_listener.serve(Rc::new(drop)),
             self.watch_queue(program, &id, &dir, tell)
         );
         Ok(())

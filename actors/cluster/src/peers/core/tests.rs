@@ -83,9 +83,9 @@ impl World {
     }
 
     /// Ends the proxy of the first peer, which has shown its key, with this excuse.
-    fn excused(&mut self, excuse: Option<Excuse>, joined: bool) -> Vec<Effect> {
+    fn blameless(&mut self, blameless: Option<Blameless>, joined: bool) -> Vec<Effect> {
         let end = ProxyEnd {
-            excuse,
+            blameless,
             ..reset(joined, joined)
         };
         self.handle(Input::Over {
@@ -101,7 +101,7 @@ fn reset(joined: bool, again: bool) -> ProxyEnd {
         reason: Some("reset".into()),
         joined,
         again,
-        excuse: None,
+        blameless: None,
     }
 }
 
@@ -175,13 +175,13 @@ fn a_file_that_keeps_changing_does_not_keep_a_run_waiting() {
     for _ in 0..MAX_RESCANS {
         assert!(
             world
-                .excused(Some(Excuse::Outdated), false)
+                .blameless(Some(Blameless::Outdated), false)
                 .contains(&Effect::Rescan(0))
         );
         assert_eq!(dials(&world.handle(Input::PauseOver(0))), 1);
     }
     assert!(matches!(
-        world.excused(Some(Excuse::Outdated), false).last(),
+        world.blameless(Some(Blameless::Outdated), false).last(),
         Some(Effect::NoneLeft { .. })
     ));
 }
@@ -286,10 +286,10 @@ fn pauses_grow_until_a_peer_has_stayed() {
 
 #[test]
 fn a_peer_that_comes_and_goes_without_results_does_not_keep_a_run_alive() {
-    for (works, excuse, expected) in [
+    for (works, blameless, expected) in [
         (false, None, Some(MAX_FRUITLESS_JOINS)),
         (true, None, None),
-        (false, Some(Excuse::Unneeded), None),
+        (false, Some(Blameless::Unneeded), None),
     ] {
         let mut world = World::new(true, Some(KEY));
         let last = (1..100).find(|_| {
@@ -300,7 +300,7 @@ fn a_peer_that_comes_and_goes_without_results_does_not_keep_a_run_alive() {
             }
             world.now += BACKOFF_RESET_AFTER;
             matches!(
-                world.excused(excuse, true)[..],
+                world.blameless(blameless, true)[..],
                 [.., Effect::NoneLeft { .. }]
             )
         });
@@ -390,7 +390,7 @@ fn a_peer_whose_jobs_die_is_dialled_again_soon_but_not_for_ever() {
     let next_pause = |_| {
         world.handle(Input::PauseOver(0));
         world.join();
-        pauses(&world.excused(Some(Excuse::JobDied), true)).pop()
+        pauses(&world.blameless(Some(Blameless::JobDied), true)).pop()
     };
     let all: Vec<u64> = (0..1000).map_while(next_pause).collect();
     assert!(all.len() < 1000 && all.starts_with(&[500; MAX_JOB_CRASHES as usize]));

@@ -12,7 +12,7 @@ use flotilla_net::link::End;
 use flotilla_scheduler::fake;
 use proptest::prelude::*;
 
-use super::{Effect, Excuse, Input, PeerLimits, ProxyCore, ProxyEnd};
+use super::{Blameless, Effect, Input, PeerLimits, ProxyCore, ProxyEnd};
 
 const BLOBS: usize = 10;
 const LIMITS: PeerLimits = PeerLimits {
@@ -138,7 +138,7 @@ fn only_a_peer_that_waited_in_vain_for_its_first_lease_was_unneeded() {
                 [
                     ..,
                     Effect::Over(ProxyEnd {
-                        excuse: Some(Excuse::Unneeded),
+                        blameless: Some(Blameless::Unneeded),
                         ..
                     })
                 ]
@@ -150,19 +150,19 @@ fn only_a_peer_that_waited_in_vain_for_its_first_lease_was_unneeded() {
 
 #[test]
 fn a_dead_job_and_a_changed_file_are_not_held_against_the_peer() {
-    let excuse = |input| match Bench::serving().take(input) {
-        [.., Effect::Over(end)] => end.excuse,
+    let blameless = |input| match Bench::serving().take(input) {
+        [.., Effect::Over(end)] => end.blameless,
         other => panic!("{other:?}"),
     };
     let died = WorkMessage::JobDied {
         reason: "killed".into(),
     };
-    assert_eq!(excuse(Input::Said(died)), Some(Excuse::JobDied));
+    assert_eq!(blameless(Input::Said(died)), Some(Blameless::JobDied));
     assert_eq!(
-        excuse(Input::Outdated("a.js".into())),
-        Some(Excuse::Outdated)
+        blameless(Input::Outdated("a.js".into())),
+        Some(Blameless::Outdated)
     );
-    assert_eq!(excuse(Input::Trouble("no memory".into())), None);
+    assert_eq!(blameless(Input::Trouble("no memory".into())), None);
 }
 
 #[test]
@@ -332,7 +332,7 @@ fn a_test_that_a_peer_cannot_run_or_returns_has_no_verdict() {
     bench.take(Input::Assign((1..=4).map(lease).collect()));
     bench.take(Input::Made((1..=4).map(made).collect()));
     bench.take(Input::Withdraw(vec![LeaseId(3), LeaseId(4)]));
-    let unable = || RemoteEnding::Unable {
+    let unable = || RemoteEnding::ExecutorError {
         reason: "no space left".into(),
     };
     for (id, ending) in [
@@ -343,7 +343,7 @@ fn a_test_that_a_peer_cannot_run_or_returns_has_no_verdict() {
     ] {
         bench.say(WorkMessage::News(vec![finished(id, ending)]));
     }
-    let unable = |reason: &str| LeaseResult::Unable {
+    let unable = |reason: &str| LeaseResult::ExecutorError {
         reason: reason.into(),
     };
     let expected = [
@@ -407,7 +407,7 @@ fn many_and_large_cases_go_in_messages_that_fit() {
         assigned.extend(leases.iter().map(|lease| lease.lease));
     }
     assert_eq!(assigned, Vec::from_iter((0..count).filter(|id| *id != 10)));
-    let [(10, LeaseResult::Unable { reason })] = bench.answers()[..] else {
+    let [(10, LeaseResult::ExecutorError { reason })] = bench.answers()[..] else {
         panic!("{:?}", bench.answers())
     };
     assert!(reason.contains("too long to be sent"), "{reason}");
@@ -549,7 +549,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         prop_oneof![
             4 => Just(failed()),
             1 => Just(RemoteEnding::Withdrawn),
-            1 => Just(RemoteEnding::Unable { reason: String::new() }),
+            1 => Just(RemoteEnding::ExecutorError { reason: String::new() }),
         ]
     };
     let name = fake::name(CaseId(0));

@@ -8,7 +8,7 @@ use flotilla_messages::wire::Hello;
 use flotilla_net::link::{Allowance, End, LinkId};
 use flotilla_net::trust::{TrustInput, TrustOrder};
 
-use crate::status::core::{Effect, Input, LinkReport, StatusCore, Twin};
+use crate::status::core::{DuplicateKey, Effect, Input, LinkReport, StatusCore};
 use crate::status::simulation::{address, close_order, closed, key, statement};
 
 /// A core, with the effects of its last input.
@@ -464,7 +464,7 @@ fn silence_is_shown_while_it_lasts() {
 }
 
 #[test]
-fn two_daemons_with_one_key_keep_their_links_and_are_twins_once_both_answer() {
+fn two_daemons_with_one_key_keep_their_links_and_are_duplicates_once_both_answer() {
     let mut one = One::new(true);
     let second = LinkId::Accepted(2);
     for (link, boot) in [(THEIRS, 1), (second, 2)] {
@@ -482,12 +482,15 @@ fn two_daemons_with_one_key_keep_their_links_and_are_twins_once_both_answer() {
     let hosts = [1, 2].map(|host| [10, 0, 0, host].into());
     let told = |link, host| Effect::Send {
         link,
-        message: StatusMessage::Twin(host),
+        message: StatusMessage::DuplicateKey(host),
     };
-    let twin = Effect::Report(LinkReport::Twin(Twin::OfPeer { key: key(1), hosts }));
+    let duplicate = Effect::Report(LinkReport::DuplicateKey(DuplicateKey::OfPeer {
+        key: key(1),
+        hosts,
+    }));
     assert_eq!(
         one.says(THEIRS, StatusMessage::Pong),
-        [twin, told(THEIRS, hosts[1]), told(second, hosts[0])]
+        [duplicate, told(THEIRS, hosts[1]), told(second, hosts[0])]
     );
     assert_eq!(one.says(THEIRS, StatusMessage::Pong), [], "once");
     let news = TrustOrder::Tell {
@@ -506,16 +509,16 @@ fn two_daemons_with_one_key_keep_their_links_and_are_twins_once_both_answer() {
 }
 
 #[test]
-fn a_daemon_that_reaches_itself_is_not_its_own_twin() {
+fn a_daemon_that_reaches_itself_is_not_its_own_duplicate() {
     let mut one = One::new(true);
     assert_eq!(one.up_as(THEIRS, 0, 1, Allowance::OneMessage), []);
-    let twin = Twin::Own {
+    let duplicate = DuplicateKey::Own {
         host: [10, 0, 0, 2].into(),
         witness: None,
     };
     assert_eq!(
         one.up_as(LinkId::Accepted(2), 0, 2, Allowance::OneMessage),
-        [Effect::Report(LinkReport::Twin(twin))]
+        [Effect::Report(LinkReport::DuplicateKey(duplicate))]
     );
 }
 

@@ -564,8 +564,8 @@ fn pending_results_are_sent_before_a_refusal() {
     );
 }
 
-fn recalled(lease: u64) -> Input {
-    Input::Recalled {
+fn reclaimed(lease: u64) -> Input {
+    Input::SelectionSnapshot {
         lease,
         case: Box::new(case("a")),
     }
@@ -578,7 +578,7 @@ fn draining_returns_what_has_not_started_and_ends_after_the_last_result() {
     let told = [WorkMessage::Draining, WorkMessage::Ready { credit: 0 }].map(Effect::Send);
     assert_eq!(bench.input(Input::Drain(true))[1..], told);
     assert_eq!(
-        ended(&bench.input(recalled(1))),
+        ended(&bench.input(reclaimed(1))),
         [(1, RemoteEnding::Withdrawn)]
     );
     assert_eq!(
@@ -612,10 +612,10 @@ fn a_lease_that_comes_back_after_draining_runs_unless_it_was_withdrawn() {
         [Effect::Send(WorkMessage::Ready { credit: CREDIT })]
     );
     assert_eq!(
-        ended(&bench.input(recalled(1))),
+        ended(&bench.input(reclaimed(1))),
         [(1, RemoteEnding::Withdrawn)]
     );
-    assert_eq!(run(&bench.input(recalled(0))), [0]);
+    assert_eq!(run(&bench.input(reclaimed(0))), [0]);
 }
 
 /// One step of a random session.
@@ -638,7 +638,7 @@ enum Step {
     Claimed(u16),
     Others(bool),
     Drain(bool),
-    Recalled(usize),
+    SelectionSnapshot(usize),
     Time(u64),
     /// The pool reports a lease that it was not given.
     Invented(u64),
@@ -661,7 +661,7 @@ fn step() -> impl Strategy<Value = Step> {
         30 => (0..4_u16).prop_map(Step::Claimed),
         20 => any::<bool>().prop_map(Step::Others),
         10 => prop::bool::weighted(0.2).prop_map(Step::Drain),
-        20 => (0..9_usize).prop_map(Step::Recalled),
+        20 => (0..9_usize).prop_map(Step::SelectionSnapshot),
         60 => (0..90_u64).prop_map(Step::Time),
         20 => (0..200_u64).prop_map(Step::Invented),
     ]
@@ -726,7 +726,7 @@ impl Witness {
 fn ending(how: u8) -> LeaseResult {
     match how {
         0 => judged(Outcome::Fail, NEWS_BYTES / 2),
-        1 => LeaseResult::Unable {
+        1 => LeaseResult::ExecutorError {
             reason: "no".into(),
         },
         2 => LeaseResult::Withdrawn,
@@ -785,10 +785,10 @@ proptest! {
                 Step::Claimed(claimed) => bench.claim(claimed),
                 Step::Others(others) => bench.input(Input::Others(others)),
                 Step::Drain(on) => bench.input(Input::Drain(on)),
-                Step::Recalled(at) => match running.get(at).filter(|lease| !witness.pool[lease]) {
+                Step::SelectionSnapshot(at) => match running.get(at).filter(|lease| !witness.pool[lease]) {
                     Some(lease) => {
                         witness.pool.remove(lease);
-                        bench.input(recalled(*lease))
+                        bench.input(reclaimed(*lease))
                     }
                     None => continue,
                 },

@@ -39,36 +39,36 @@ impl<'r, 'a> Diagnoser<'r, 'a> {
         launch: Launch<'_>,
         limits: Limits,
     ) -> bool {
-        let trials = &self.attempt.control.trials;
-        trials.confirm(case, |trial: &TestCase| {
-            let ran = self.run_trial(trial, launch, limits);
+        let smoke_tests = &self.attempt.control.smoke_tests;
+        smoke_tests.confirm(case, |smoke_test: &TestCase| {
+            let ran = self.run_smoke_test(smoke_test, launch, limits);
             ran.map_err(|error| self.attempt.for_client(error.to_string()).into())
         })
     }
 
-    fn run_trial(
+    fn run_smoke_test(
         &mut self,
-        trial: &TestCase,
+        smoke_test: &TestCase,
         launch: Launch<'_>,
         limits: Limits,
     ) -> Result<Option<Output>, Box<dyn Error>> {
         let attempt = &mut *self.attempt;
         let setup = attempt.setup();
         let root = setup.launcher.root();
-        let compiled = attempt.scratch_dir.compile(trial, root)?;
-        let argv = trial.argv(root, &setup.builtin, compiled.as_deref());
+        let compiled = attempt.scratch_dir.compile(smoke_test, root)?;
+        let argv = smoke_test.argv(root, &setup.builtin, compiled.as_deref());
         let launch = Launch {
             argv: &argv,
             ..launch
         };
         let limits = Limits {
-            timeout: trial.timeout,
+            timeout: smoke_test.timeout,
             cap: SETUP_OUTPUT,
             ..limits
         };
         // With --no-capture, the error of a trial would seem to be the test's.
         attempt.worker.set_viewed(false);
-        let ran = attempt.run_process(trial, None, launch, limits);
+        let ran = attempt.run_process(smoke_test, None, launch, limits);
         attempt.worker.set_viewed(true);
         Ok(ran?.map(|(output, _)| output))
     }
@@ -76,12 +76,12 @@ impl<'r, 'a> Diagnoser<'r, 'a> {
     /// Runs a test that has passed on the baseline as well, if there is one and that is due.
     pub(super) fn try_baseline(&mut self, case: &TestCase) {
         let setup = self.attempt.setup();
-        let budget = &self.attempt.control.baseline_trials;
+        let budget = &self.attempt.control.baseline_checks;
         if let Some(baseline) = &setup.exec.baseline
-            && let Some(trial) =
+            && let Some(baseline_check) =
                 baseline::try_on(baseline, budget, setup.launcher.root(), case, self)
         {
-            (self.attempt.baseline_tried)(trial);
+            (self.attempt.baseline_tried)(baseline_check);
         }
     }
 
@@ -95,17 +95,18 @@ impl<'r, 'a> Diagnoser<'r, 'a> {
         mut stacks: Option<Stacks>,
     ) {
         let case = evidence.case;
-        let mut is_excusable = false;
+        let mut can_be_tolerated = false;
         if let Some(baseline) = &self.attempt.setup().exec.baseline {
             let mut run = evidence.complete(output.clone(), judgement.clone());
             let comparison = baseline::compare(baseline, evidence.root, case, &mut run, self);
             output.diagnosis_mut().baseline = comparison;
             stacks = stacks.or_else(|| run.output.stacks().cloned());
-            is_excusable = baseline.excuses && comparison == Some(Comparison::AlreadyFailing);
+            can_be_tolerated =
+                baseline.tolerates_failures && comparison == Some(Comparison::AlreadyFailing);
         }
         // A failure that will be excused must not use up the stacks of the new ones.
         if stacks.is_none()
-            && !is_excusable
+            && !can_be_tolerated
             && flotilla_judge::is_unmeant_end(&case.judge, judgement.outcome)
             && can_debug(case, output)
             && self.attempt.control.stacks.claim()

@@ -17,7 +17,7 @@ use super::permits::Permits;
 use super::prerequisites::SetupError;
 use super::scratch_dir::ScratchDir;
 use super::services::{self, ServicePlace};
-use crate::executor::{BaselineTrial, Failed, LeaseId, LeaseResult};
+use crate::executor::{BaselineCheck, Failed, LeaseId, LeaseResult};
 
 /// The time between SIGTERM and SIGKILL for a setup command that exceeds its time limit.
 const SETUP_GRACE: Duration = Duration::from_secs(2);
@@ -39,7 +39,7 @@ pub(super) struct Attempt<'a> {
     /// Is called once, just before the first process of the test starts.
     pub(super) started: Option<&'a mut dyn FnMut(&TestCase)>,
     /// Is called if the test passes and is then run on the baseline as well.
-    pub(super) baseline_tried: &'a dyn Fn(BaselineTrial),
+    pub(super) baseline_tried: &'a dyn Fn(BaselineCheck),
     /// Why the results of a warm engine are doubtful. The next result of the slot takes this along.
     pub(super) warm_doubt: &'a mut Option<String>,
 }
@@ -240,7 +240,7 @@ impl<'a> Attempt<'a> {
 
     /// Returns the result of a test that a fault of this machine keeps from running. That is no verdict.
     fn unable(&self, reason: String) -> LeaseResult {
-        LeaseResult::Unable {
+        LeaseResult::ExecutorError {
             reason: self.for_client(reason),
         }
     }

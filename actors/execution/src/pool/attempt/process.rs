@@ -13,7 +13,7 @@ use super::Attempt;
 use crate::pool::client_paths::Rewriter;
 use crate::pool::control::Setup;
 use crate::pool::launch::{Site, TestLaunch};
-use crate::pool::residents::{FORKS_PER_SERVER, Kept, can_fork};
+use crate::pool::persistent::{FORKS_PER_SERVER, SlotProcess, can_fork};
 use crate::pool::scratch_dir::ScratchError;
 use crate::pool::stacks::StackCollector;
 
@@ -82,7 +82,7 @@ impl<'a> Attempt<'a> {
             };
             let args = &launch.argv[setup.builtin.len()..];
             let slot = self.scratch_dir.slot();
-            let in_forks = |server: &mut Kept| {
+            let in_forks = |server: &mut SlotProcess| {
                 let once = &mut |limits, long: [LongReader<'_>; 2]| {
                     self.worker
                         .run_forked(
@@ -98,7 +98,7 @@ impl<'a> Attempt<'a> {
                 until_judged(setup, regexes, case, expected, limits, once)
             };
             let servers = &self.control.servers;
-            let fits = |kept: &Kept| kept.process.fits(server_launch, FORKS_PER_SERVER);
+            let fits = |kept: &SlotProcess| kept.process.fits(server_launch, FORKS_PER_SERVER);
             let kept = servers.take(slot).filter(fits);
             let forked = servers.with(slot, kept, &setup.launcher, server_launch, in_forks);
             if let Some(Ok(ran)) = forked {

@@ -11,12 +11,12 @@ use flotilla_judge::{Judging, shows_cause};
 use flotilla_messages::port::work::JudgedRun;
 use flotilla_messages::warm::{WarmError, describe_end, end_problem};
 use flotilla_messages::{Judgement, Outcome, Output, Reason, Recipe, TestCase, WarmRun};
-use flotilla_os::process::{Ended, Launch, Limits, LongReader, Resident};
+use flotilla_os::process::{Ended, Launch, Limits, LongReader, PersistentProcess};
 
 use super::Attempt;
 use super::process::until_judged;
 use crate::executor::{Judged, LeaseResult};
-use crate::pool::residents::Kept;
+use crate::pool::persistent::SlotProcess;
 
 /// A test that takes longer in a warm engine runs again in its own process. With the test's own timeout, a hang would
 /// cost that time twice.
@@ -248,7 +248,7 @@ impl Attempt<'_> {
             return None;
         }
         let mut earlier = Vec::new();
-        let run = |engine: &mut Kept| {
+        let run = |engine: &mut SlotProcess| {
             let mut once = |limits, long: [LongReader<'_>; 2]| {
                 let output =
                     self.worker
@@ -298,7 +298,7 @@ impl Attempt<'_> {
             return;
         }
         match self.repeat_tests(&tests, launch) {
-            Ok(Some(process)) => self.retire(Kept { process, tests }, case),
+            Ok(Some(process)) => self.retire(SlotProcess { process, tests }, case),
             Ok(None) | Err(WarmError::Stopped) => {}
             Err(error) => self.distrust_engines(format!(
                 "when it repeated the tests before {}, a warm engine {error}\n{}",
@@ -313,7 +313,7 @@ impl Attempt<'_> {
         &mut self,
         tests: &[Recipe],
         launch: Launch<'_>,
-    ) -> Result<Option<Resident>, WarmError> {
+    ) -> Result<Option<PersistentProcess>, WarmError> {
         let launcher = &self.setup().launcher;
         let mut engine = None;
         for recipe in tests {
@@ -322,7 +322,7 @@ impl Attempt<'_> {
             // The first recipe contains the program that the engine starts with.
             let engine = match &mut engine {
                 Some(engine) => engine,
-                None => engine.insert(Resident::start(launcher, launch)?),
+                None => engine.insert(PersistentProcess::start(launcher, launch)?),
             };
             let long: [LongReader<'_>; 2] = [&mut |_| {}, &mut |_| {}];
             self.worker
@@ -333,7 +333,7 @@ impl Attempt<'_> {
 
     /// Lets a warm engine end by itself. Leaks and some corruption show only then, and a test that caused them would have
     /// crashed in a process of its own. `case` is any test of the suite.
-    fn retire(&mut self, engine: Kept, case: &TestCase) {
+    fn retire(&mut self, engine: SlotProcess, case: &TestCase) {
         let Some(output) = self.worker.retire(engine.process, LIMITS, self.switch) else {
             if !self.switch.is_raised() {
                 self.distrust_engines("a warm engine did not end with its input".into());

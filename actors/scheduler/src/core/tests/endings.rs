@@ -53,7 +53,7 @@ fn one_at_a_time(tests: u64, limit: u64) -> Run {
 #[test]
 fn a_test_that_this_machine_cannot_run_gets_no_verdict_and_the_others_go_on() {
     let mut run = one_at_a_time(2, 1);
-    let effects = run.answer(HERE, 1, unable());
+    let effects = run.answer(HERE, 1, executor_errors());
     assert_eq!(effects.verdicts(), []);
     let is_given_up = |effect: &Effect| matches!(effect, Effect::Tell(AggregatorMsg::GivenUp(_)));
     assert!(effects.iter().any(is_given_up), "{effects:?}");

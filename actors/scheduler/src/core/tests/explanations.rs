@@ -77,11 +77,11 @@ fn a_lease_after_a_refusal_is_explained() {
     let mut run = with_history();
     run.join(BOB, 1);
     run.find(plain([1]));
-    run.answer(BOB, 1, unable());
+    run.answer(BOB, 1, executor_errors());
     let placed = run.join(HERE, 1).placements();
     assert_eq!(
         placed[0].why,
-        Why::Unable {
+        Why::ExecutorError {
             reasons: vec!["bob: no memory".into()]
         }
     );

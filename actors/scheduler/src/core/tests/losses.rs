@@ -53,13 +53,13 @@ fn an_unable_peer_is_given_up_and_its_tests_run_elsewhere() {
     run.join(BOB, 3);
     run.find_last(plain(1..=4));
     assert_eq!(
-        run.answer(BOB, 1, unable()).leases(),
+        run.answer(BOB, 1, executor_errors()).leases(),
         [(4, 4, 1)],
         "not the same test again"
     );
     run.join(HERE, 2);
-    assert!(run.answer(BOB, 2, unable()).notices().is_empty());
-    let effects = run.answer(BOB, 3, unable());
+    assert!(run.answer(BOB, 2, executor_errors()).notices().is_empty());
+    let effects = run.answer(BOB, 3, executor_errors());
     assert_eq!(effects.notices(), ["bob gets no more tests: no memory"]);
     assert!(effects.contains(&stop_order(BOB, true)));
     while !run.tests_at(HERE).is_empty() {
@@ -175,8 +175,8 @@ fn a_test_that_no_peer_can_run_is_an_infrastructure_error() {
     let mut run = on_peers(&[1]);
     run.join(ADA, 1);
     run.join(BOB, 1);
-    run.answer(ADA, 1, unable());
-    run.answer(BOB, 2, unable());
+    run.answer(ADA, 1, executor_errors());
+    run.answer(BOB, 2, executor_errors());
     assert_eq!(
         run.all.infra_errors(),
         [(1, "no peer can run it: ada: no memory; bob: no memory")]
@@ -194,7 +194,7 @@ fn a_test_that_the_present_peers_cannot_run_waits_for_one_that_is_away() {
         run.wait(100);
         run.lose(ADA);
         run.join(BOB, 1);
-        run.answer(BOB, 2, unable());
+        run.answer(BOB, 2, executor_errors());
         run.wait(59);
         assert!(!run.all.ends_run() && run.core.peers_wanted(run.now) > Some(0));
         run
@@ -217,7 +217,7 @@ fn a_test_that_the_present_peers_cannot_run_waits_for_the_reserve() {
     run.handle(candidates(2, true));
     run.wait(100);
     run.join(BOB, 1);
-    run.answer(BOB, 1, unable());
+    run.answer(BOB, 1, executor_errors());
     run.handle(candidates(2, false));
     run.wait(59);
     assert!(!run.all.ends_run());

@@ -4,10 +4,10 @@
 //! the core makes them. `simulation` checks invariants under random inputs, and `efficiency` measures simulated runs.
 
 mod assignment;
+mod baseline_ok;
 mod confirmation;
 mod efficiency;
 mod endings;
-mod excuses;
 mod explanations;
 mod fleet;
 mod losses;
@@ -90,8 +90,8 @@ fn not_started() -> LeaseResult {
     LeaseResult::Failed(Box::new(Failed::nameless(CaseId(0), "x".into())))
 }
 
-fn unable() -> LeaseResult {
-    LeaseResult::Unable {
+fn executor_errors() -> LeaseResult {
+    LeaseResult::ExecutorError {
         reason: "no memory".into(),
     }
 }

@@ -46,7 +46,7 @@ fn a_failure_of_a_doubled_test_on_a_peer_waits_for_the_double_here() {
 fn a_copy_that_cannot_run_here_leaves_the_one_that_runs() {
     let mut run = one_runs_on_a_peer(ConfirmFailures::Off);
     assert_eq!(run.at(11_000).tick().leases(), [(3, 2, 2)]);
-    let effects = run.at(11_001).answer(HERE, 3, unable());
+    let effects = run.at(11_001).answer(HERE, 3, executor_errors());
     assert!(
         !effects
             .iter()

@@ -243,7 +243,7 @@ fn an_attempt_at_a_peer_that_gets_no_more_leaves_the_one_before() {
     }
     assert_eq!(run.fail(ADA).given(), [(BOB, 1, 2)]);
     for lease in 2..=4 {
-        run.answer(BOB, lease, unable());
+        run.answer(BOB, lease, executor_errors());
     }
     assert_eq!(run.all.verdicts(), [failed(1).on(ADA)]);
 }

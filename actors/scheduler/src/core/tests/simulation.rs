@@ -15,7 +15,7 @@ enum How {
     Pass,
     Fail,
     Withdrawn,
-    Unable,
+    ExecutorError,
 }
 
 #[derive(Clone, Debug)]
@@ -66,7 +66,7 @@ enum Step {
 fn steps() -> impl Strategy<Value = Vec<Step>> {
     let any_index = || any::<prop::sample::Index>().prop_map(|index| index.index(1000));
     let how = prop_oneof![
-        6 => Just(How::Pass), 2 => Just(How::Fail), 1 => Just(How::Withdrawn), 2 => Just(How::Unable)
+        6 => Just(How::Pass), 2 => Just(How::Fail), 1 => Just(How::Withdrawn), 2 => Just(How::ExecutorError)
     ];
     let name = prop::sample::select(vec!["db", "port"]);
     let group = prop::option::weighted(0.3, name.prop_map(TestGroup::named));
@@ -593,7 +593,7 @@ fn ending(how: How) -> LeaseResult {
         How::Pass => LeaseResult::Judged(judged(Outcome::Pass, 100)),
         How::Fail => LeaseResult::Judged(judged(Outcome::Fail, 100)),
         How::Withdrawn => LeaseResult::Withdrawn,
-        How::Unable => unable(),
+        How::ExecutorError => executor_errors(),
     }
 }
 

@@ -142,7 +142,7 @@ impl PlacedForm {
                 reasons: vec![reason],
                 ..form
             },
-            Why::Unable { reasons } => Self { reasons, ..form },
+            Why::ExecutorError { reasons } => Self { reasons, ..form },
             Why::Confirmation { peer } => Self {
                 from_peer: Some(peer),
                 ..form
@@ -174,7 +174,7 @@ impl PlacedForm {
                 from,
                 reason: self.reasons.join("; "),
             },
-            "unable" => Why::Unable {
+            "executor_error" => Why::ExecutorError {
                 reasons: self.reasons,
             },
             "rerun" => Why::Rerun,
@@ -349,7 +349,7 @@ forms! {
         source: Option<SourceForm>,
         /// Where it crashed or hung (`--stacks`).
         stacks: Option<StacksForm>,
-        /// How the failure compares with `--baseline`: `new`, `already_failing`, `excused` (by `--baseline-ok`),
+        /// How the failure compares with `--baseline`: `new`, `already_failing`, `tolerated` (by `--baseline-ok`),
         /// `flaky`, or why it was not compared: `not_started`, `unknown` or `unaccepted`.
         baseline: Option<Word>,
     }
@@ -719,7 +719,7 @@ forms! {
         /// Whether it is marked FLAKY.
         marked_flaky: bool,
         /// The outcomes that are expected only because of that mark.
-        excused: Vec<Word>,
+        tolerated: Vec<Word>,
         /// Whether its command lacks something that only `runner` provides, such as its input or its directory.
         needs_runner: bool,
         /// The flags of its variant.
@@ -774,9 +774,9 @@ impl From<TestCase> for CaseForm {
             timeout_ns: nanos(timeout),
             serial,
             marked_flaky: marked_flaky.is_some(),
-            excused: marked_flaky
+            tolerated: marked_flaky
                 .into_iter()
-                .flat_map(|flaky| flaky.excused)
+                .flat_map(|flaky| flaky.tolerated)
                 .map(outcome_word)
                 .collect(),
             needs_runner: process.is_some_and(|process| process.needs_runner()),
@@ -883,7 +883,7 @@ impl CaseForm {
             .iter()
             .filter_map(|variable| variable.split_once('='));
         let outcomes = self.outcomes.iter().map(|word| outcome_of(word)).collect();
-        let excused = self.excused.iter().map(|word| outcome_of(word)).collect();
+        let tolerated = self.tolerated.iter().map(|word| outcome_of(word)).collect();
         TestCase {
             id,
             prefix,
@@ -912,7 +912,7 @@ impl CaseForm {
                 })
             }),
             serial: self.serial,
-            marked_flaky: self.marked_flaky.then_some(MarkedFlaky { excused }),
+            marked_flaky: self.marked_flaky.then_some(MarkedFlaky { tolerated }),
             ..TestCase::new(name, program, Duration::from_nanos(self.timeout_ns))
         }
     }

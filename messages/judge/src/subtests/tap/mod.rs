@@ -22,7 +22,7 @@ static TEST_POINT: LazyLock<Regex> = LazyLock::new(|| {
     )
 });
 /// The directives that excuse a failure. After `ok`, TAP also allows words such as `Skipped:`.
-static EXCUSE: LazyLock<Regex> = LazyLock::new(|| constant_regex(r"^(?i:skip|todo)\b"));
+static DIRECTIVE: LazyLock<Regex> = LazyLock::new(|| constant_regex(r"^(?i:skip|todo)\b"));
 /// The lines that must not be overlooked, however they are indented.
 static FAILURE: LazyLock<Regex> =
     LazyLock::new(|| constant_regex(r"^\s*(?:not ok\b|(?i:bail out!))"));
@@ -212,7 +212,7 @@ impl TapReader {
         let status = match (part("not"), directive.as_bytes()) {
             ("", [] | [b't' | b'T', ..]) => SubtestStatus::Pass,
             ("", _) => SubtestStatus::Skip,
-            _ if EXCUSE.is_match(directive) => SubtestStatus::Skip,
+            _ if DIRECTIVE.is_match(directive) => SubtestStatus::Skip,
             _ => SubtestStatus::Fail,
         };
 
@@ -224,7 +224,7 @@ impl TapReader {
         if records.reserve_name((records.subtests.len() - start) * name.len()) {
             for child in &mut records.subtests[start..] {
                 child.name = child.name.take().map(|own| format!("{name} > {own}"));
-                if EXCUSE.is_match(directive) && child.status == SubtestStatus::Fail {
+                if DIRECTIVE.is_match(directive) && child.status == SubtestStatus::Fail {
                     child.status = SubtestStatus::Skip;
                 }
             }

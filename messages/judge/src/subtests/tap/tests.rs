@@ -107,7 +107,7 @@ fn the_output_as_a_whole_must_be_right() {
 }
 
 #[test]
-fn a_known_failure_excuses_the_exit_code_and_nothing_else() {
+fn a_known_failure_tolerates_the_exit_code_and_nothing_else() {
     for (tap, code, start) in [
         ("1..2\nnot ok a\nok b", 1, "PASS"),
         ("1..2\nok a # SKIP\nok b", 0, "PASS"),

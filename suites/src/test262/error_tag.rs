@@ -6,7 +6,7 @@
 
 use std::sync::LazyLock;
 
-use flotilla_messages::judge::SEAL;
+use flotilla_messages::judge::ERROR_TAG;
 use regex::bytes::Regex;
 use serde::Deserialize;
 
@@ -74,9 +74,9 @@ pub enum UnprovableError {
 
 /// A change to the name of one type of error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Seal(&'static str);
+pub struct ErrorTag(&'static str);
 
-impl Seal {
+impl ErrorTag {
     /// Returns the seal for errors of this type, if they exist before the test begins. A raw test has no `Test262Error`.
     pub fn new(kind: &str, is_raw: bool) -> Option<Self> {
         if kind == OWN_ERROR && !is_raw {
@@ -98,7 +98,7 @@ impl Seal {
     /// Returns the code that applies the seal, and that must be in one program with the harness.
     pub fn code(self) -> String {
         let Self(kind) = self;
-        let name = format!("\"{SEAL}{kind}\"");
+        let name = format!("\"{ERROR_TAG}{kind}\"");
         if kind == OWN_ERROR {
             // The harness makes plain objects, whose names many shells do not print. This later declaration replaces the
             // harness's own before any code runs.
@@ -118,15 +118,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_errors_that_exist_before_the_test_have_a_seal() {
-        assert!(Seal::new("EvalError", true).is_some());
-        assert!(Seal::new("Test262Error", false).is_some());
-        assert_eq!(Seal::new("Test262Error", true), None);
-        assert_eq!(Seal::new("OwnError", false), None);
+    fn only_errors_that_exist_before_the_test_have_a_tag() {
+        assert!(ErrorTag::new("EvalError", true).is_some());
+        assert!(ErrorTag::new("Test262Error", false).is_some());
+        assert_eq!(ErrorTag::new("Test262Error", true), None);
+        assert_eq!(ErrorTag::new("OwnError", false), None);
     }
 
     #[test]
-    fn code_that_could_copy_a_seal_is_found() {
+    fn code_that_could_copy_a_tag_is_found() {
         for code in [
             "$262.createRealm().evalScript('null.x');",
             "class Other extends TypeError {}",
@@ -138,18 +138,18 @@ mod tests {
             "import './forges_FIXTURE.js';",
             "// a comment ends\rprint(new TypeError()); throw 1;",
         ] {
-            assert!(Seal::is_bypassed_by(code.as_bytes()), "{code}");
+            assert!(ErrorTag::is_bypassed_by(code.as_bytes()), "{code}");
         }
     }
 
     #[test]
-    fn comments_and_plain_throws_leave_a_seal_intact() {
+    fn comments_and_plain_throws_leave_a_tag_intact() {
         for code in [
             "/*---\ntype: TypeError\n---*/ null.x; // then nobody may catch the TypeError",
             "if (x) { throw new Test262Error('no TypeError (yet)' + x) }",
             "throw new EvalError();",
         ] {
-            assert!(!Seal::is_bypassed_by(code.as_bytes()), "{code}");
+            assert!(!ErrorTag::is_bypassed_by(code.as_bytes()), "{code}");
         }
     }
 }

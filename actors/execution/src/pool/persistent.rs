@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::sync::{Mutex, MutexGuard};
 
 use flotilla_messages::{Program, Recipe, TestCase};
-use flotilla_os::process::{HAS_FORK_SERVER, Launch, Launcher, Resident};
+use flotilla_os::process::{HAS_FORK_SERVER, Launch, Launcher, PersistentProcess};
 
 /// The number of tests after which a fork server is replaced: it cannot free what it has prepared, and each fork copies
 /// the page tables of all that. Far fewer would spend the gain on preparing the same harnesses again.
@@ -18,48 +18,48 @@ pub(super) const FORKS_PER_SERVER: u32 = 256;
 const MAX_FAILURES: u32 = 5;
 
 /// A process that waits for its next test.
-pub(super) struct Kept {
-    pub(super) process: Resident,
+pub(super) struct SlotProcess {
+    pub(super) process: PersistentProcess,
     /// The tests that a warm engine has run.
     pub(super) tests: Vec<Recipe>,
 }
 
 /// The resident processes of one kind, at most one for each slot.
 #[derive(Default)]
-pub(super) struct Residents {
-    kept: Mutex<BTreeMap<usize, Kept>>,
+pub(super) struct PersistentProcesses {
+    kept: Mutex<BTreeMap<usize, SlotProcess>>,
     /// The number of processes that failed while none had completed a test.
     failures: AtomicU32,
     /// Whether a process has completed a test. A failure is then the fault of its test.
     is_proven: AtomicBool,
 }
 
-impl Residents {
+impl PersistentProcesses {
     /// Calls `work` with the process that was [taken](Self::take) from a slot, or else with a new one for `launch`. Returns `None` if
     /// no process is available. The slot keeps the process, unless `work` fails.
     pub(super) fn with<T, E>(
         &self,
         slot: usize,
-        kept: Option<Kept>,
+        kept: Option<SlotProcess>,
         launcher: &Launcher,
         launch: Launch<'_>,
-        work: impl FnOnce(&mut Kept) -> Result<T, E>,
+        work: impl FnOnce(&mut SlotProcess) -> Result<T, E>,
     ) -> Option<Result<T, E>> {
         if !self.are_used() {
             return None;
         }
-        let resident = match kept {
+        let persistent = match kept {
             Some(kept) => Ok(kept),
-            None => Resident::start(launcher, launch).map(|process| Kept {
+            None => PersistentProcess::start(launcher, launch).map(|process| SlotProcess {
                 process,
                 tests: Vec::new(),
             }),
         };
-        let result = match resident {
-            Ok(mut resident) => {
-                let result = work(&mut resident);
+        let result = match persistent {
+            Ok(mut persistent) => {
+                let result = work(&mut persistent);
                 if result.is_ok() {
-                    self.kept().insert(slot, resident);
+                    self.kept().insert(slot, persistent);
                 }
                 Some(result)
             }
@@ -77,13 +77,13 @@ impl Residents {
     }
 
     /// Takes the process of a slot.
-    pub(super) fn take(&self, slot: usize) -> Option<Kept> {
+    pub(super) fn take(&self, slot: usize) -> Option<SlotProcess> {
         self.kept().remove(&slot)
     }
 
     /// Takes a process that runs no test.
-    pub(super) fn take_idle(&self) -> Option<Kept> {
-        self.kept().pop_first().map(|(_, resident)| resident)
+    pub(super) fn take_idle(&self) -> Option<SlotProcess> {
+        self.kept().pop_first().map(|(_, persistent)| persistent)
     }
 
     /// Whether any process runs no test.
@@ -101,7 +101,7 @@ impl Residents {
         self.kept().clear();
     }
 
-    fn kept(&self) -> MutexGuard<'_, BTreeMap<usize, Kept>> {
+    fn kept(&self) -> MutexGuard<'_, BTreeMap<usize, SlotProcess>> {
         flotilla_os::lock(&self.kept)
     }
 }

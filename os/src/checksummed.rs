@@ -36,13 +36,13 @@ pub fn read(path: &Path, magic: &Magic) -> Option<Vec<u8>> {
     if !bytes.starts_with(magic) {
         return damaged("it was written by another version or program");
     }
-    let Some((sealed, seal)) = bytes.split_last_chunk::<{ Digest::SIZE }>() else {
+    let Some((checksummed, checksum)) = bytes.split_last_chunk::<{ Digest::SIZE }>() else {
         return damaged("it is truncated");
     };
-    if sealed.len() < magic.len() || Digest::from_content(sealed).0 != *seal {
+    if checksummed.len() < magic.len() || Digest::from_content(checksummed).0 != *checksum {
         return damaged("it is damaged");
     }
-    bytes.truncate(sealed.len());
+    bytes.truncate(checksummed.len());
     bytes.drain(..magic.len());
     Some(bytes)
 }

@@ -26,7 +26,7 @@ const FAREWELL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What happens in a lobby.
 #[derive(Debug)]
-pub enum LobbyNews {
+pub enum JoinEvent {
     /// A worker has arrived, perhaps not for the first time.
     Arrived {
         /// The word by which it is known.
@@ -39,7 +39,7 @@ pub enum LobbyNews {
 }
 
 /// A port for workers, and those that wait there.
-pub struct Lobby {
+pub struct JoinListener {
     address: SocketAddr,
     /// `None` once connections are being accepted, or the lobby is closed.
     listener: RefCell<Option<SecureListener>>,
@@ -51,7 +51,7 @@ pub struct Lobby {
     closed: watch::Sender<bool>,
 }
 
-impl Lobby {
+impl JoinListener {
     /// Opens the port, by default any port of all addresses. Connections wait until the run begins.
     ///
     /// # Errors
@@ -73,7 +73,7 @@ impl Lobby {
     }
 
     /// Takes connections until the lobby is closed.
-    pub(crate) async fn serve(self: Rc<Self>, tell: Rc<dyn Fn(LobbyNews)>) {
+    pub(crate) async fn serve(self: Rc<Self>, tell: Rc<dyn Fn(JoinEvent)>) {
         let Some(listener) = self.listener.take() else {
             return;
         };
@@ -101,14 +101,14 @@ impl Lobby {
         self: Rc<Self>,
         from: Endpoint,
         securing: Securing,
-        tell: Rc<dyn Fn(LobbyNews)>,
+        tell: Rc<dyn Fn(JoinEvent)>,
     ) {
         let mut stream = match securing.await {
             Ok(secured) => BufReader::new(secured.stream),
             Err(end) => {
                 log::debug!("refused {from} as a worker: {end}");
                 if end.is_unknown_key() {
-                    tell(LobbyNews::Refused(from.address().ip().to_string()));
+                    tell(JoinEvent::Refused(from.address().ip().to_string()));
                 }
                 return;
             }
@@ -126,7 +126,7 @@ impl Lobby {
             .borrow_mut()
             .insert(id.into(), Box::new(stream));
         self.closed.send_modify(|_| {});
-        tell(LobbyNews::Arrived {
+        tell(JoinEvent::Arrived {
             id: id.into(),
             name: untrusted_text(name, NAME),
         });
@@ -177,7 +177,7 @@ impl Lobby {
     }
 }
 
-impl fmt::Debug for Lobby {
+impl fmt::Debug for JoinListener {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Lobby({})", self.address)
     }

@@ -1,6 +1,6 @@
 //! `--baseline-ok`: the trial of the baseline, and the verdicts that wait for it.
 
-use flotilla_execution::executor::BaselineTrial;
+use flotilla_execution::executor::BaselineCheck;
 use flotilla_messages::Comparison;
 
 use super::*;
@@ -8,7 +8,7 @@ use super::*;
 /// Returns a run of this many tests with `--baseline-ok`, which only `executor` has joined.
 fn run_at(executor: ExecutorId, tests: u64) -> Run {
     let mut run = Run::with(SchedulerOptions {
-        baseline_excuses: true,
+        baseline_ok: true,
         confirm_failures: ConfirmFailures::All,
         ..SchedulerOptions::default()
     });
@@ -26,9 +26,9 @@ impl Run {
     }
 
     /// Passes a test here, which the baseline fails.
-    fn fail_trial(&mut self) {
-        let trial = BaselineTrial::Failed("a: no snapshot".into());
-        self.report(HERE, ExecutorEventKind::BaselineTried(trial));
+    fn fail_check(&mut self) {
+        let baseline_check = BaselineCheck::Failed("a: no snapshot".into());
+        self.report(HERE, ExecutorEventKind::BaselineTried(baseline_check));
         self.pass(HERE);
     }
 
@@ -52,29 +52,29 @@ impl Run {
 }
 
 #[test]
-fn an_excuse_waits_until_the_baseline_has_passed_a_test() {
+fn an_tolerate_waits_until_the_baseline_has_passed_a_test() {
     let mut run = run_at(HERE, 9);
     run.fail_as_the_baseline_does();
     for _ in 0..4 {
-        run.fail_trial();
+        run.fail_check();
     }
     assert_eq!(run.comparisons(), []);
     run.report(
         HERE,
-        ExecutorEventKind::BaselineTried(BaselineTrial::Passed),
+        ExecutorEventKind::BaselineTried(BaselineCheck::Passed),
     );
     run.fail_as_the_baseline_does();
-    assert_eq!(run.comparisons(), [(Comparison::Excused, true); 2]);
+    assert_eq!(run.comparisons(), [(Comparison::Tolerated, true); 2]);
 }
 
 #[test]
-fn a_baseline_is_refused_after_five_failed_trials_or_when_no_test_is_left() {
-    for (tests, trials) in [(9, 5), (3, 2)] {
+fn a_baseline_is_refused_after_five_failed_baseline_checks_or_when_no_test_is_left() {
+    for (tests, baseline_checks) in [(9, 5), (3, 2)] {
         let mut run = run_at(HERE, tests);
         run.fail_as_the_baseline_does();
-        for _ in 0..trials {
+        for _ in 0..baseline_checks {
             assert!(!run.is_refused());
-            run.fail_trial();
+            run.fail_check();
         }
         assert!(run.is_refused());
         assert_eq!(run.comparisons(), [(Comparison::Unaccepted, false)]);
@@ -82,16 +82,16 @@ fn a_baseline_is_refused_after_five_failed_trials_or_when_no_test_is_left() {
 }
 
 #[test]
-fn without_a_passing_test_failures_are_excused_with_a_notice() {
+fn without_a_passing_test_failures_are_tolerated_with_a_notice() {
     let mut run = run_at(HERE, 1);
     let effects = run.fail_as_the_baseline_does();
     assert!(effects.notices()[0].starts_with("the baseline was not checked"));
-    assert_eq!(run.comparisons(), [(Comparison::Excused, true)]);
+    assert_eq!(run.comparisons(), [(Comparison::Tolerated, true)]);
     assert_eq!(effects.last(), Some(&over(&[], true)));
 }
 
 #[test]
-fn a_run_that_is_stopped_during_the_trial_excuses_nothing() {
+fn a_run_that_is_stopped_during_the_baseline_check_tolerates_nothing() {
     let mut run = run_at(HERE, 2);
     run.fail_as_the_baseline_does();
     run.interrupt(false);
@@ -100,7 +100,7 @@ fn a_run_that_is_stopped_during_the_trial_excuses_nothing() {
 }
 
 #[test]
-fn five_tests_that_passed_on_a_peer_run_here_for_the_trial() {
+fn five_tests_that_passed_on_a_peer_run_here_for_the_baseline_check() {
     let mut run = run_at(BOB, 8);
     run.join(HERE, 10);
     for _ in 0..8 {
@@ -109,11 +109,11 @@ fn five_tests_that_passed_on_a_peer_run_here_for_the_trial() {
     assert_eq!(run.all.verdicts().len(), 3);
     assert_eq!(run.tests_at(HERE).len(), 5);
     for _ in 0..4 {
-        run.fail_trial();
+        run.fail_check();
     }
     // The refusal ends the last run here, so the peer's result counts for that test.
-    let trial = BaselineTrial::Failed("b: no snapshot".into());
-    run.report(HERE, ExecutorEventKind::BaselineTried(trial));
+    let baseline_check = BaselineCheck::Failed("b: no snapshot".into());
+    run.report(HERE, ExecutorEventKind::BaselineTried(baseline_check));
     assert!(run.is_refused());
     let verdicts = run.all.verdicts();
     assert_eq!(verdicts.len(), 8);

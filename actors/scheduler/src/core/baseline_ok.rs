@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use flotilla_execution::executor::{BaselineTrial, LeaseResult};
+use flotilla_execution::executor::{BaselineCheck, LeaseResult};
 use flotilla_messages::{Baseline, CaseId, Comparison, Outcome, Program, StopReason};
 
 use super::SchedulerCore;
@@ -28,33 +28,33 @@ enum Standing {
     /// The run has no `--baseline-ok`.
     NotAsked,
     /// The baseline has passed no test so far.
-    OnTrial,
+    Checking,
     Accepted,
     /// The baseline was refused, or the run was stopped while it was on trial.
     Unaccepted,
 }
 
 /// The trial of the baseline, and the verdicts that wait for its end.
-pub(super) struct Excuses {
+pub(super) struct BaselineOk {
     standing: Standing,
     /// The tests that pass here and fail on the baseline, each with the reason.
-    failed_trials: Vec<String>,
+    failed_checks: Vec<String>,
     waiting: Vec<PendingVerdict>,
     /// For each program, the number of its tests that passed on peers and run here again, for the sake of a trial.
-    recalled: BTreeMap<Program, u32>,
+    reclaimed: BTreeMap<Program, u32>,
 }
 
-impl Excuses {
-    pub(super) fn new(baseline_excuses: bool) -> Self {
+impl BaselineOk {
+    pub(super) fn new(baseline_ok: bool) -> Self {
         Self {
-            standing: if baseline_excuses {
-                Standing::OnTrial
+            standing: if baseline_ok {
+                Standing::Checking
             } else {
                 Standing::NotAsked
             },
-            failed_trials: Vec::new(),
+            failed_checks: Vec::new(),
             waiting: Vec::new(),
-            recalled: BTreeMap::new(),
+            reclaimed: BTreeMap::new(),
         }
     }
 
@@ -64,36 +64,36 @@ impl Excuses {
     }
 
     /// Notes how the baseline did on a test that passes here.
-    pub(super) fn note(&mut self, trial: BaselineTrial) {
-        if self.standing != Standing::OnTrial {
+    pub(super) fn note(&mut self, baseline_check: BaselineCheck) {
+        if self.standing != Standing::Checking {
             return;
         }
-        match trial {
-            BaselineTrial::Passed => self.standing = Standing::Accepted,
-            BaselineTrial::Failed(why) => self.failed_trials.push(why),
+        match baseline_check {
+            BaselineCheck::Passed => self.standing = Standing::Accepted,
+            BaselineCheck::Failed(why) => self.failed_checks.push(why),
         }
     }
 
     /// Decides whether the test of a peer's attempt must run on this machine as well. Only this machine has the
     /// baseline, and it might otherwise get no test that passes.
-    pub(super) fn recall(&mut self, attempt: &Attempt) -> bool {
+    pub(super) fn reclaim(&mut self, attempt: &Attempt) -> bool {
         let LeaseResult::Judged(judged) = &attempt.ending else {
             return false;
         };
-        if self.standing != Standing::OnTrial || judged.run.judgement.outcome != Outcome::Pass {
+        if self.standing != Standing::Checking || judged.run.judgement.outcome != Outcome::Pass {
             return false;
         }
         // The baseline may lack a program. Its tests then give no trials, and must not keep out those of the others.
-        let recalled = self.recalled.entry(judged.case.program.clone());
-        let count = recalled.or_default();
+        let reclaimed = self.reclaimed.entry(judged.case.program.clone());
+        let count = reclaimed.or_default();
         *count += 1;
-        *count <= Baseline::TRIALS
+        *count <= Baseline::MAX_CHECKS
     }
 }
 
 impl SchedulerCore {
     /// Gives a verdict, with its excuse if it has one. Keeps it back while the baseline that would excuse it is on trial.
-    pub(super) fn excuse_and_give(
+    pub(super) fn tolerate_and_give(
         &mut self,
         mut verdict: PendingVerdict,
         effects: &mut Vec<Effect>,
@@ -101,19 +101,19 @@ impl SchedulerCore {
         if verdict.attempt.fails_on_baseline_too()
             && let LeaseResult::Judged(judged) = &mut verdict.attempt.ending
         {
-            match self.excuses.standing {
+            match self.baseline_ok.standing {
                 Standing::NotAsked => {}
-                Standing::Accepted => judged.excuse(),
+                Standing::Accepted => judged.tolerate(),
                 Standing::Unaccepted => {
                     judged.run.output.diagnosis_mut().baseline = Some(Comparison::Unaccepted);
                 }
-                Standing::OnTrial => {
+                Standing::Checking => {
                     // Displays would otherwise show the test as running, and after a while as slow.
                     effects.push(Effect::Tell(AggregatorMsg::Left {
                         test: verdict.test,
                         runs_on: None,
                     }));
-                    self.excuses.waiting.push(verdict);
+                    self.baseline_ok.waiting.push(verdict);
                     return;
                 }
             }
@@ -128,17 +128,18 @@ impl SchedulerCore {
     }
 
     /// Ends the trial of the baseline if no more is to be learned, and gives the verdicts that have waited for that.
-    pub(super) fn settle_excuses(&mut self, now: Instant, effects: &mut Vec<Effect>) {
-        if self.excuses.standing == Standing::OnTrial {
-            let failed = self.excuses.failed_trials.len();
+    pub(super) fn release_held_failures(&mut self, now: Instant, effects: &mut Vec<Effect>) {
+        if self.baseline_ok.standing == Standing::Checking {
+            let failed = self.baseline_ok.failed_checks.len();
             if self.ending.has_begun() {
-                self.excuses.standing = Standing::Unaccepted;
-            } else if failed >= Baseline::TRIALS as usize || (failed > 0 && self.is_complete()) {
+                self.baseline_ok.standing = Standing::Unaccepted;
+            } else if failed >= Baseline::MAX_CHECKS as usize || (failed > 0 && self.is_complete())
+            {
                 self.refuse_baseline(now, effects);
             } else if self.is_complete() {
                 // Nothing speaks against the baseline. This is what happens when only the failed tests are selected.
-                self.excuses.standing = Standing::Accepted;
-                if !self.excuses.waiting.is_empty() {
+                self.baseline_ok.standing = Standing::Accepted;
+                if !self.baseline_ok.waiting.is_empty() {
                     let text =
                         "the baseline was not checked, because none of its tests has passed here";
                     effects.push(Effect::notice(text.into()));
@@ -147,14 +148,14 @@ impl SchedulerCore {
                 return;
             }
         }
-        for verdict in std::mem::take(&mut self.excuses.waiting) {
-            self.excuse_and_give(verdict, effects);
+        for verdict in std::mem::take(&mut self.baseline_ok.waiting) {
+            self.tolerate_and_give(verdict, effects);
         }
     }
 
     fn refuse_baseline(&mut self, now: Instant, effects: &mut Vec<Effect>) {
-        self.excuses.standing = Standing::Unaccepted;
-        let failed = &self.excuses.failed_trials;
+        self.baseline_ok.standing = Standing::Unaccepted;
+        let failed = &self.baseline_ok.failed_checks;
         let cause = format!(
             "the baseline is refused: it fails each test that passes here and was tried on it ({} of {0}), such as {}",
             failed.len(),

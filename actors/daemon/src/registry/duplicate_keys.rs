@@ -8,7 +8,7 @@ use std::time::Instant;
 use flotilla_messages::Fingerprint;
 use flotilla_runtime::rate_limit::StrangerLog;
 
-use crate::status::Twin;
+use crate::status::DuplicateKey;
 
 /// The maximum number of warnings in the status.
 const MAX_SHOWN: usize = 10;
@@ -23,26 +23,26 @@ enum Evidence {
 
 /// The twins that this daemon knows of.
 #[derive(Debug, Default)]
-pub struct Twins {
-    seen: BTreeMap<Evidence, Twin>,
+pub struct DuplicateKeys {
+    seen: BTreeMap<Evidence, DuplicateKey>,
     lines: StrangerLog<Evidence>,
     /// Limits dials, by boot: anybody can replay this machine's old datagrams.
     checks: StrangerLog<u64>,
 }
 
-impl Twins {
+impl DuplicateKeys {
     /// Records a twin. Returns a line for the log if it is news.
-    pub fn note(&mut self, now: Instant, twin: Twin) -> Option<String> {
-        let evidence = match twin {
-            Twin::OfPeer { key, .. } => Evidence::KeyOf(key),
-            Twin::Own { witness, .. } => witness.map_or(Evidence::OwnKey, Evidence::WordOf),
+    pub fn note(&mut self, now: Instant, duplicate: DuplicateKey) -> Option<String> {
+        let evidence = match duplicate {
+            DuplicateKey::OfPeer { key, .. } => Evidence::KeyOf(key),
+            DuplicateKey::Own { witness, .. } => witness.map_or(Evidence::OwnKey, Evidence::WordOf),
         };
-        if self.seen.insert(evidence, twin) == Some(twin) {
+        if self.seen.insert(evidence, duplicate) == Some(duplicate) {
             return None;
         }
         self.lines
             .pass(now, evidence)
-            .map(|left_out| warning(&twin) + &left_out)
+            .map(|left_out| warning(&duplicate) + &left_out)
     }
 
     /// Whether to dial the sender of a datagram with this machine's key and this boot: only a handshake proves a twin.
@@ -61,7 +61,7 @@ impl Twins {
         let (others, own): (Vec<_>, Vec<_>) = self
             .seen
             .values()
-            .partition(|twin| matches!(twin, Twin::OfPeer { .. }));
+            .partition(|duplicate| matches!(duplicate, DuplicateKey::OfPeer { .. }));
         own.into_iter()
             .take(1)
             .chain(others)
@@ -71,9 +71,9 @@ impl Twins {
     }
 }
 
-fn warning(twin: &Twin) -> String {
-    match twin {
-        Twin::OfPeer {
+fn warning(duplicate: &DuplicateKey) -> String {
+    match duplicate {
+        DuplicateKey::OfPeer {
             key,
             hosts: [one, other],
         } => format!(
@@ -81,7 +81,7 @@ fn warning(twin: &Twin) -> String {
              both machines new keys",
             key.short()
         ),
-        Twin::Own { host, witness } => format!(
+        DuplicateKey::Own { host, witness } => format!(
             "this machine's key was also used at {host}{}; revoke it on the other machines, then delete \
              data/identity.key here and pair again",
             witness
@@ -96,24 +96,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_peer_that_invents_twins_fills_neither_log_nor_status_and_stops_no_check() {
-        let mut twins = Twins::default();
+    fn a_peer_that_invents_duplicates_fills_neither_log_nor_status_and_stops_no_check() {
+        let mut duplicate_keys = DuplicateKeys::default();
         let now = Instant::now();
         let liar = Fingerprint([1; 32]);
-        let lie = |host| Twin::Own {
+        let lie = |host| DuplicateKey::Own {
             host: [10, 0, 0, host].into(),
             witness: Some(liar),
         };
         assert!(
             (1..10).contains(
                 &(0..200)
-                    .filter_map(|host| twins.note(now, lie(host)))
+                    .filter_map(|host| duplicate_keys.note(now, lie(host)))
                     .count()
             )
         );
-        assert_eq!(twins.warnings().len(), 1);
-        assert!((1..10).contains(&(0..200).filter(|_| twins.should_check(now, 7)).count()));
-        twins.distrusted(liar);
-        assert!(twins.warnings().is_empty());
+        assert_eq!(duplicate_keys.warnings().len(), 1);
+        assert!(
+            (1..10).contains(
+                &(0..200)
+                    .filter(|_| duplicate_keys.should_check(now, 7))
+                    .count()
+            )
+        );
+        duplicate_keys.distrusted(liar);
+        assert!(duplicate_keys.warnings().is_empty());
     }
 }

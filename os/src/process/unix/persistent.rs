@@ -30,7 +30,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 const END_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The process. It has the run's marker, so the reaper finds it, and it is killed when this is dropped.
-pub struct Resident {
+pub struct PersistentProcess {
     child: Child,
     /// The process's standard input.
     pub(super) socket: UnixStream,
@@ -43,7 +43,7 @@ pub struct Resident {
     pub(super) offset: u32,
 }
 
-impl Resident {
+impl PersistentProcess {
     /// Whether the process runs this command, and was given fewer than `max_tests` tests.
     pub fn fits(&self, launch: Launch<'_>, max_tests: u32) -> bool {
         let (argv, env, unset) = &self.command;
@@ -101,7 +101,7 @@ impl Resident {
     }
 }
 
-impl Drop for Resident {
+impl Drop for PersistentProcess {
     fn drop(&mut self) {
         let _ = kill_process_group(self.pid(), Signal::KILL);
         let _ = self.child.kill().and_then(|()| self.child.wait());
@@ -115,7 +115,7 @@ impl Worker {
     /// [`WarmError`]
     pub fn run_warm(
         &mut self,
-        engine: &mut Resident,
+        engine: &mut PersistentProcess,
         file: &Path,
         limits: Limits,
         long: [LongReader<'_>; 2],
@@ -131,7 +131,7 @@ impl Worker {
     /// stopped.
     pub fn retire(
         &mut self,
-        mut engine: Resident,
+        mut engine: PersistentProcess,
         limits: Limits,
         switch: &StopSwitch,
     ) -> Option<Output> {
@@ -147,7 +147,7 @@ impl Worker {
 
     fn await_end(
         &mut self,
-        engine: &mut Resident,
+        engine: &mut PersistentProcess,
         mut streams: [Stream<'_>; 2],
         limits: Limits,
         switch: &StopSwitch,
@@ -182,7 +182,7 @@ impl Worker {
 
     fn answer(
         &mut self,
-        engine: &mut Resident,
+        engine: &mut PersistentProcess,
         file: &Path,
         limits: Limits,
         [long_out, long_err]: [LongReader<'_>; 2],

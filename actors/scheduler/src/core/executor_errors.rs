@@ -21,8 +21,8 @@ use super::leases::Leased;
 use super::table::Index;
 
 /// A peer that answers this many consecutive leases with
-/// [`Unable`](flotilla_execution::executor::LeaseResult::Unable) gets no more tests.
-const MAX_UNABLE: u32 = 3;
+/// [`ExecutorError`](flotilla_execution::executor::LeaseResult::ExecutorError) gets no more tests.
+const MAX_EXECUTOR_ERRORS: u32 = 3;
 /// With more waiting tests that cannot be sent, peers cost more than they help: each is offered all of them.
 const MAX_UNSENT: usize = 1000;
 /// How long results are held for a peer that is joining. It may have vanished.
@@ -31,7 +31,7 @@ const MAX_JOINING: Duration = Duration::from_secs(30);
 impl SchedulerCore {
     /// Handles a test that an executor cannot run. If this machine cannot run it, it stays without a verdict, as it
     /// would without peers.
-    pub(super) fn was_unable(
+    pub(super) fn on_executor_error(
         &mut self,
         leased: &Leased,
         was_last: bool,
@@ -57,8 +57,8 @@ impl SchedulerCore {
         let Some(executor) = self.executors.get_mut(leased.executor) else {
             return;
         };
-        executor.unable += 1;
-        let worn_out = executor.unable >= MAX_UNABLE;
+        executor.executor_errors += 1;
+        let worn_out = executor.executor_errors >= MAX_EXECUTOR_ERRORS;
         self.leave_to_others(leased, was_last, &peer, &reason);
         if worn_out {
             self.quarantine(&peer, &reason, effects);
@@ -74,7 +74,7 @@ impl SchedulerCore {
         effects: &mut Vec<Effect>,
     ) {
         let Place::Peer(peer) = self.executors.place(leased.executor) else {
-            self.was_unable(leased, was_last, reason.to_owned(), effects);
+            self.on_executor_error(leased, was_last, reason.to_owned(), effects);
             return;
         };
         self.leave_to_others(leased, was_last, &peer, reason);
@@ -97,13 +97,14 @@ impl SchedulerCore {
             .add(leased.index, leased.executor, format!("{peer}: {reason}"));
         if was_last {
             let reasons = self.refusals.reasons(leased.index);
-            self.reasons.insert(leased.index, Why::Unable { reasons });
+            self.reasons
+                .insert(leased.index, Why::ExecutorError { reasons });
             self.refusals.wait(leased.index);
         }
     }
 
     /// Whether this executor was unable to run this test, or is a peer and the test was brought home because it was late.
-    pub(super) fn was_unable_to(&self, executor: ExecutorId, index: Index) -> bool {
+    pub(super) fn has_failed_to_run(&self, executor: ExecutorId, index: Index) -> bool {
         let is_kept_local = self.strikes.is_kept_local(index) && self.executors.has_local();
         self.refusals.has(index, executor) || (is_kept_local && !self.executors.is_local(executor))
     }
